@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use super::{assert_says, installed, run};
-use crate::program::{Ended, TestDir, finish, schedule, stormglass};
+use crate::program::{Ended, LIMIT, Running, TestDir, schedule, stormglass};
 use crate::verdicts::dir_with_redis;
 
 const TARGET: &str = r#"
@@ -64,7 +64,7 @@ fn stuck_worker_and_broken_limit_fail_a_suite_a_merge_and_a_hunt() {
     let execute = |line: &str| {
         let mut command = stormglass(line.split_whitespace());
         command.current_dir(dir.path());
-        finish(command)
+        Running::start(command).end_within(4 * LIMIT)
     };
     let case = format!("target.toml --opt flaws=worker-1-hangs {LOAD} {BROKER_KILL} {SHORT_LIMIT}");
     dir.file("suite.toml", &format!("title = 'a'\n[[case]]\nname = 'a'\nrun = '{case}'\nexpect = 'valid'"));
