@@ -108,9 +108,9 @@ fn images_are_built_or_pulled_only_on_request() {
         engine.execute(&format!("run redis --compose {project}.yaml --rate 50 -t 1s -f none {more}"))
     };
     let refusal = run("pulled", "--allow build").with_code(254).stderr;
-    assert_has(&refusal, "run `docker compose pull`. Or add --allow pull, but");
+    assert_has(&refusal, "run `docker compose --file pulled.yaml pull`. Or add --allow pull, but");
     let refusal = run("built", "--allow pull").with_code(254).stderr;
-    assert_has(&refusal, "run `docker compose build`. Or add --allow build, but");
+    assert_has(&refusal, "run `docker compose --file built.yaml build`. Or add --allow build, but");
     run("built", "--allow build --dry-run").with_code(0);
     assert_eq!(engine.docker("images --quiet"), images);
     assert!(!engine.dir.out().exists());

@@ -95,8 +95,13 @@ impl Place {
     }
 
     pub(super) fn start(&self) -> Option<String> {
-        let Place::Compose { services, .. } = self else { return None };
-        Some(format!("second up --detach --no-build --no-deps {}", shell_words(services)))
+        match self {
+            Place::Compose { services, .. } => {
+                Some(format!("second up --detach --no-build --no-deps {}", shell_words(services)))
+            }
+            // `retry` would hide the error for a namespace that is not set.
+            Place::Cluster { .. } => Some("kube get pods".to_owned()),
+        }
     }
 
     pub(super) fn end(&self) -> Option<String> {
