@@ -22,7 +22,6 @@ mod system;
 mod url;
 
 pub use self::url::redact;
-pub(crate) use contact::ADVICE_FOR_STRANGERS;
 pub(crate) use report::{Role, within};
 pub use settings::FROM_ENVIRONMENT;
 pub(crate) use settings::{Arguments, Settings};

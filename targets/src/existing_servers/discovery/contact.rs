@@ -11,9 +11,6 @@ use super::{probe_etcd, probe_redis};
 use crate::clients::connect_limit;
 use crate::clients::socket::tls_mismatch;
 
-/// How the error for servers of different systems ends.
-pub(crate) const ADVICE_FOR_STRANGERS: &str = "; test each in its own run";
-
 /// The limit for the Sentinels that one Sentinel announces.
 const MAX_SENTINELS: usize = 16;
 /// The number of addresses that an error lists.
@@ -30,13 +27,19 @@ pub(super) struct Found<'a> {
 pub(super) struct ContactError {
     /// The cause and the remedy.
     pub(super) message: String,
-    /// Whether the servers answered, and belong to different systems.
-    pub(super) is_mismatch: bool,
+    /// The cause alone, if the servers answered and belong to different systems.
+    pub(super) mismatch: Option<String>,
+}
+
+impl ContactError {
+    fn of_strangers(cause: String, remedy: &str) -> Self {
+        ContactError { message: format!("{cause}; {remedy}"), mismatch: Some(cause) }
+    }
 }
 
 impl From<String> for ContactError {
     fn from(message: String) -> Self {
-        ContactError { message, is_mismatch: false }
+        ContactError { message, mismatch: None }
     }
 }
 
@@ -57,9 +60,7 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
         check_independent(&given)?;
         survey.members = given;
     } else {
-        admit_given(&mut survey, given)
-            .await
-            .map_err(|message| ContactError { message, is_mismatch: true })?;
+        admit_given(&mut survey, given).await?;
         warnings.extend(
             survey.aliases.iter().map(|(alias, address)| {
                 format!("{alias} and {address} are the same server; using {address}")
@@ -259,12 +260,12 @@ async fn ask_sentinels(
 }
 
 /// Admits the servers that the user gave, in their order, or fails if they are not one system.
-async fn admit_given(survey: &mut Survey<'_>, given: Vec<Report>) -> Result<(), String> {
+async fn admit_given(survey: &mut Survey<'_>, given: Vec<Report>) -> Result<(), ContactError> {
     if !survey.monitored.is_empty() {
         return match survey.admit_related(given).first() {
-            Some(other) => Err(format!(
-                "the Sentinels do not monitor {}; give the endpoints of one system",
-                other.address
+            Some(other) => Err(ContactError::of_strangers(
+                format!("the Sentinels do not monitor {}", other.address),
+                "give the endpoints of one system",
             )),
             None => Ok(()),
         };
@@ -298,10 +299,9 @@ async fn admit_given(survey: &mut Survey<'_>, given: Vec<Report>) -> Result<(), 
             Store::Redis(_) => "they are not nodes of the same cluster".to_owned(),
             Store::Etcd(_) => ids("cluster").unwrap_or_default(),
         };
-        return Err(format!(
-            "{} and {} do not belong to one system ({evidence}){}",
-            anchor.address, other.address, ADVICE_FOR_STRANGERS
-        ));
+        let cause =
+            format!("{} and {} do not belong to one system ({evidence})", anchor.address, other.address);
+        return Err(ContactError::of_strangers(cause, "test each in its own run"));
     }
     (survey.members, survey.aliases) = Default::default();
     given.into_iter().for_each(|report| survey.admit(report));

@@ -78,8 +78,8 @@ struct Known {
     excluded: BTreeSet<String>,
     /// The addresses of the members in the latest survey.
     answering: BTreeSet<String>,
-    /// Whether the last attempt at a first contact found servers of different systems.
-    has_strangers: bool,
+    /// The evidence, if the last attempt at a first contact found servers of different systems.
+    mismatch: Option<String>,
     is_refreshing: bool,
     refreshed: Option<Instant>,
 }
@@ -154,8 +154,8 @@ impl System {
         self.settings.set_found(addresses);
     }
 
-    pub(crate) fn has_strangers(&self) -> bool {
-        self.known().has_strangers
+    pub(crate) fn mismatch(&self) -> Option<String> {
+        self.known().mismatch.clone()
     }
 
     /// Contacts the endpoints and discovers the other servers. After a success, it does nothing more.
@@ -179,7 +179,7 @@ impl System {
             known.uses_fallback = true;
             found = contact::first(settings, access).await;
         }
-        self.known().has_strangers = found.as_ref().is_err_and(|error| error.is_mismatch);
+        self.known().mismatch = found.as_ref().err().and_then(|error| error.mismatch.clone());
         let Found { survey, sentinels, warnings } =
             found.map_err(|error| mention(&access.variables, error.message))?;
         let addresses: Vec<_> = survey.members.iter().map(|member| member.address.clone()).collect();
@@ -389,7 +389,7 @@ fn asks_for_login(kind: Kind, error: &contact::ContactError) -> bool {
     match kind {
         Kind::Redis => error.message.contains("NOAUTH"),
         // A missing client certificate can show as any error of the connection.
-        Kind::Etcd => !error.is_mismatch,
+        Kind::Etcd => error.mismatch.is_none(),
     }
 }
 

@@ -8,7 +8,7 @@ use super::servers::Attempt;
 use super::{AttachedTarget, Found};
 use crate::adapter::attachment::Unready;
 use crate::adapter::{Adapter, ExistingServers};
-use crate::existing_servers::discovery::{ADVICE_FOR_STRANGERS, Obstacle, System};
+use crate::existing_servers::discovery::{Obstacle, System};
 use crate::io::route;
 use crate::systems::endpoints::Endpoints;
 
@@ -53,14 +53,13 @@ impl AttachedTarget {
         let first = [sentinels, used].concat();
         trial.begin_at(first.clone());
         if let Err(error) = trial.connect().await {
-            return Err(match trial.has_strangers() {
+            return Err(match trial.mismatch() {
                 // The servers of a new Redis Cluster are strangers until a setup step has joined them.
-                true if attempt.patience.for_servers => Unready::NotYet(error.reason),
-                true => {
-                    let evidence = error.reason.trim_end_matches(ADVICE_FOR_STRANGERS);
-                    self.strangers(&Vec::from_iter(servers.iter().map(|it| vec![node_of(it)])), evidence)
+                Some(_) if attempt.patience.for_servers => Unready::NotYet(error.reason),
+                Some(evidence) => {
+                    self.strangers(&Vec::from_iter(servers.iter().map(|it| vec![node_of(it)])), &evidence)
                 }
-                false => Unready::Never(error.reason),
+                None => Unready::Never(error.reason),
             });
         }
 
