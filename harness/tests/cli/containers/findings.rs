@@ -214,18 +214,41 @@ fn the_plain_steps_of_a_partition_lose_the_write_of_an_isolated_primary() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
-fn a_project_whose_directories_a_second_instance_would_share_gets_no_plain_steps() {
+fn the_plain_steps_keep_the_settings_names_and_addresses_of_a_project() {
     let Some(engine) = Engine::start() else { return };
-    engine.load("shell=tool:1");
-    fs::create_dir(engine.dir.path().join("uploads")).unwrap();
+    let state = engine.dir.path().join("state");
+    fs::create_dir(&state).unwrap();
+    engine.dir.file("state/redis.conf", "save ''");
+    engine.dir.file("state/dump.rdb", "no server can read this");
     let project = "
 services:
-  cache: { image: redis:7, depends_on: [tool] }
-  tool: { image: tool:1, command: sleep infinity, init: true, volumes: [./uploads:/uploads] }
+  cache:
+    image: redis:7
+    command: [sh, -c, 'getent hosts the-tool && touch /data/started && exec redis-server /data/redis.conf']
+    volumes: [./state:/data]
+    depends_on: [tool, metrics]
+    networks: { default: { ipv4_address: 172.29.7.9 } }
+  tool: { image: tool:1, container_name: the-tool, command: sleep infinity, init: true, volumes: [./out:/out] }
+  metrics: { image: absent:1, privileged: true }
+networks: { default: { ipam: { config: [{ subnet: 172.29.7.0/24 }] } } }
 ";
+    engine.load("shell=tool:1");
     engine.dir.file("compose.yaml", project);
-    let finding =
-        Finding::of(&engine, engine.dir.path(), "redis --compose compose.yaml -t 3s", on_cache("kill"), 100);
-    assert_has(&finding.text, "because the service tool can write to");
+    let args = "redis --compose . --without metrics -t 3s";
+    let finding = Finding::of(&engine, engine.dir.path(), args, on_cache("kill"), 100);
+    assert_has(&finding.text, "The project has fixed subnets");
+    finding.assert_steps_read(&engine, "1", "0");
+    assert_eq!(state.read_dir().unwrap().count(), 2);
+    assert!(!engine.dir.path().join("out").exists());
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_project_that_reaches_beyond_itself_gets_no_plain_steps() {
+    let Some(engine) = Engine::start() else { return };
+    engine.dir.file("compose.yaml", "services: { cache: { image: 'redis:7', uts: host } }");
+    let args = "redis --compose . --allow host-namespaces -t 3s";
+    let finding = Finding::of(&engine, engine.dir.path(), args, on_cache("kill"), 100);
+    assert_has(&finding.text, "because the service cache reaches beyond its project");
     assert_eq!(finding.plain_steps, None);
 }

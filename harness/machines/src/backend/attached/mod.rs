@@ -48,7 +48,9 @@ use crate::agent::prober::Prober;
 use crate::nodes::OnCrash;
 use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::node::LOG;
-pub use compose::{Allowance, CopySettings, Data, LeftOut, Location, Project, SecondInstance};
+pub use compose::{
+    Allowance, CopySettings, Data, Inseparable, LeftOut, Location, Membership, Project, SecondInstance,
+};
 pub use engine::Containers;
 pub use error::AttachError;
 use node::AttachedNode;

@@ -1,14 +1,17 @@
 //! Where the plain steps run, and the platform's commands for each fault.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
-use machines::backend::attached::{Project, SecondInstance};
+use machines::backend::attached::{
+    CopySettings, Data, Inseparable, Membership, Options, Project, SecondInstance, Source,
+};
 use results::internal::{Container, ContainerOrigin, Deployment};
 
 use super::PlainFault;
 use crate::drivers::hunt::Hunter;
 use crate::engine::backend::Backend;
-use crate::engine::flags::defaults::compose_files;
 use crate::engine::flags::shell::{quote, shell_words};
 
 pub(super) const OVERRIDE_FILE: &str = "second-instance.yaml";
@@ -18,40 +21,48 @@ const PROJECT: &str = "stormglass-steps";
 const NAMESPACE: &str = r#""${STEPS_NAMESPACE:?set it to a namespace whose data may be lost}""#;
 
 pub(super) enum Place {
-    Compose { project: Box<Project>, instance: SecondInstance, services: Vec<String> },
+    Compose { instance: SecondInstance, services: Vec<String> },
     Cluster { flags: Vec<String> },
 }
 
+/// Why there are no steps. It completes "because …".
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NoPlace {
+    #[error("the containers are not from one Compose project, of which they could start a second instance")]
+    NoProject,
+    #[error("the files of the project cannot be read")]
+    Unreadable,
+    #[error("the run has not recorded the container")]
+    NoContainer,
+    #[error(transparent)]
+    Inseparable(#[from] Inseparable),
+}
+
 impl Place {
-    /// The error completes "because …".
     pub(super) fn of(
         hunter: &Hunter<'_>,
         deployment: &Deployment,
         hit: &[&Container],
-    ) -> Result<Self, String> {
-        let args = &hunter.base.args;
-        let flags = &args.containers;
+    ) -> Result<Self, NoPlace> {
+        let flags = &hunter.base.args.containers;
         if flags.pods.is_some() {
             let kubeconfig = flags.kubeconfig.as_ref().and_then(|file| std::path::absolute(file).ok());
             let mut words = Vec::from_iter(kubeconfig.map(|file| format!("--kubeconfig={}", file.display())));
             words.extend(flags.context.as_ref().map(|context| format!("--context={context}")));
             return Ok(Place::Cluster { flags: words });
         }
-        let files = match flags.is_shared() {
-            true => files_of_all(deployment).ok_or("the containers are not from one Compose project, of which they could start a second instance")?,
-            false => compose_files(args),
+        let options = match &hunter.menu.plan().backend {
+            Backend::Attached(options) if !hit.is_empty() => options,
+            _ => return Err(NoPlace::NoContainer),
         };
-        let Backend::Attached(options) = &hunter.menu.plan().backend else {
-            return Err("the run has no containers".to_owned());
+        let project = match &options.source {
+            Source::Compose(project) => Arc::clone(project),
+            Source::Containers(_) | Source::Pods(_) => Arc::new(project_of(deployment)?),
         };
-        // The project of the run has lost what a private copy replaces, but Compose will read the files.
-        let project = Project::read(&files).map_err(|_| "the files of the project cannot be read")?;
         let services = with_needs(&project, options.services.clone());
-        let instance = project.second_instance(&services)?;
-        if hit.is_empty() {
-            return Err("the run has not recorded the container".to_owned());
-        }
-        Ok(Place::Compose { project: Box::new(project), instance, services })
+        let options = Options { services, ..Options::clone(options) };
+        let instance = project.second_instance(&options)?;
+        Ok(Place::Compose { instance, services: options.services })
     }
 
     pub(super) fn write_files(&self, folder: &Path) -> std::io::Result<()> {
@@ -64,12 +75,19 @@ impl Place {
     /// Says what the steps touch.
     pub(super) fn opening(&self) -> String {
         match self {
-            Place::Compose { .. } => format!(
-                "Run these commands in the folder of this file. They start a second instance of the project, named \
-                 `{PROJECT}`, and remove it again. `{OVERRIDE_FILE}` gives it empty volumes, networks of its own and no \
-                 ports, so your own instance and its data stay untouched. That file needs Compose 2.24.4 or later. It has \
-                 the mounts as they were tested, so check a fix with `stormglass confirm`."
-            ),
+            Place::Compose { instance, .. } => {
+                let mut text = format!(
+                    "Run these commands in the folder of this file. They start a second instance of the project, \
+                     named `{PROJECT}`, and remove it again. `{OVERRIDE_FILE}` gives it empty volumes, copies of the \
+                     directories that it can write to, networks of its own and no ports, so your own instance and its \
+                     data stay untouched. That file needs Compose 2.24.4 or later. It has the mounts as they were \
+                     tested, so check a fix with `stormglass confirm`."
+                );
+                if instance.has_fixed_subnets {
+                    text += " The project has fixed subnets, so use an engine on which your own instance is not up.";
+                }
+                text
+            }
             Place::Cluster { .. } => "**These commands delete pods, and with them any data that the finding is about.** \
                  Install the same release in a namespace whose data may be lost, and set `STEPS_NAMESPACE` to its name. \
                  Until then, they do nothing."
@@ -94,20 +112,24 @@ impl Place {
         }]
     }
 
-    pub(super) fn start(&self) -> Option<String> {
+    pub(super) fn start(&self) -> Vec<String> {
         match self {
-            Place::Compose { services, .. } => {
-                Some(format!("second up --detach --no-build --no-deps {}", shell_words(services)))
+            Place::Compose { instance, services } => {
+                let mut lines = instance.preparation.clone();
+                lines.push(format!("second up --detach --no-build --no-deps {}", shell_words(services)));
+                lines
             }
             // `retry` would hide the error for a namespace that is not set.
-            Place::Cluster { .. } => Some("kube get pods".to_owned()),
+            Place::Cluster { .. } => vec!["kube get pods".to_owned()],
         }
     }
 
-    pub(super) fn end(&self) -> Option<String> {
-        let Place::Compose { services, .. } = self else { return None };
+    pub(super) fn end(&self) -> Vec<String> {
+        let Place::Compose { instance, services } = self else { return Vec::new() };
         // Compose would pass over the services of a profile.
-        Some(format!("second down --volumes --timeout 1 {}", shell_words(services)))
+        let mut lines = vec![format!("second down --volumes --timeout 1 {}", shell_words(services))];
+        lines.extend(instance.removal.clone());
+        lines
     }
 
     /// Returns the words that run a program in a container.
@@ -123,7 +145,7 @@ impl Place {
     /// Returns the commands that inject a fault, and those that heal it.
     pub(super) fn fault(&self, fault: PlainFault, hit: &[&Container]) -> Option<[Vec<String>; 2]> {
         let names = hit.iter().map(|container| name(container)).collect::<Option<Vec<_>>>()?.join(" ");
-        let Place::Compose { project, .. } = self else {
+        let Place::Compose { instance, .. } = self else {
             // kubectl can neither signal process 1 of a container nor cut its links.
             let is_possible = fault == PlainFault::Replace && !hit.is_empty();
             return is_possible.then(|| [vec![format!("kube delete pod {names}")], Vec::new()]);
@@ -145,18 +167,35 @@ impl Place {
                 [vec![command], Vec::new()]
             }
             PlainFault::Isolate => {
-                let service = services.first()?;
-                let networks = Some(project.networks_of(service)).filter(|networks| !networks.is_empty())?;
-                let on_each = |verb: &str| {
-                    let command = |network| {
-                        format!("docker network {verb} {} {names}", quote(&format!("{PROJECT}_{network}")))
-                    };
-                    Vec::from_iter(networks.iter().map(command))
-                };
-                [on_each("disconnect"), on_each(&format!("connect --alias {}", quote(service)))]
+                let memberships = instance.memberships(services.first()?);
+                if memberships.is_empty() {
+                    return None;
+                }
+                let cut = |it| format!("docker network disconnect {} {names}", network_name(it));
+                let heal = |it| reconnection(it, &names);
+                [memberships.iter().map(cut).collect(), memberships.iter().map(heal).collect()]
             }
         })
     }
+}
+
+fn network_name(membership: &Membership) -> String {
+    quote(&format!("{PROJECT}_{}", membership.network))
+}
+
+/// The engine forgets the names and the address of a container that it disconnects.
+fn reconnection(membership: &Membership, container: &str) -> String {
+    let mut flags =
+        Vec::from_iter(membership.aliases.iter().map(|alias| format!("--alias {}", quote(alias))));
+    flags.extend(membership.address.as_ref().map(|address| format!("--ip {}", quote(address))));
+    format!("docker network connect {} {} {container}", flags.join(" "), network_name(membership))
+}
+
+/// Returns the project of running containers, as a copy without data would have it.
+fn project_of(deployment: &Deployment) -> Result<Project, NoPlace> {
+    let files = files_of_all(deployment).ok_or(NoPlace::NoProject)?;
+    let settings = CopySettings { allowed: &BTreeSet::new(), left_out: &[], data: Data::Empty };
+    Project::read(&files).and_then(|project| project.for_copy(&settings)).map_err(|_| NoPlace::Unreadable)
 }
 
 /// Returns the files of the one project to which all running containers belong.

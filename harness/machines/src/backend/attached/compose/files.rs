@@ -34,7 +34,7 @@ pub(super) struct DiskUser {
 #[derive(Debug, Default)]
 pub(super) struct Files {
     /// The place of the copy of each file or directory of the user's.
-    copies: BTreeMap<PathBuf, PathBuf>,
+    pub(super) copies: BTreeMap<PathBuf, PathBuf>,
     /// The value of `--without` that leaves each of them out.
     mounts: BTreeMap<PathBuf, String>,
     empty_dirs: Vec<PathBuf>,
@@ -43,7 +43,7 @@ pub(super) struct Files {
 }
 
 /// Returns each mount of a project with the name of its service.
-fn mounts(project: &Json) -> impl Iterator<Item = (&String, &Json)> {
+pub(super) fn mounts(project: &Json) -> impl Iterator<Item = (&String, &Json)> {
     entries(&project["services"])
         .flat_map(|(name, service)| list(&service["volumes"]).iter().map(move |it| (name, it)))
 }

@@ -19,7 +19,7 @@
 //! | `images` | the images that the engine lacks |
 //! | `start` | runs Compose |
 //! | `record` | the commit, the mounts and the logs of steps, for the stored run |
-//! | `second_instance` | the override file of the steps that repeat a finding without Stormglass |
+//! | `second_instance` | the override file and the copies of the steps that repeat a finding without Stormglass |
 
 mod binds;
 mod data;
@@ -54,12 +54,13 @@ use super::{AttachError, Options, names};
 use crate::backend::docker::engine::connect;
 use crate::backend::kubectl::{list, text};
 pub use data::Data;
+use data::Sieve;
 pub use hazards::Allowance;
 use images::MissingImage;
 pub use left_out::LeftOut;
 pub use location::Location;
 use location::Program;
-pub use second_instance::SecondInstance;
+pub use second_instance::{Inseparable, Membership, SecondInstance};
 
 /// The sections whose entries Compose gives to services as files.
 const PROVIDED_KINDS: [&str; 2] = ["secrets", "configs"];
@@ -166,6 +167,13 @@ impl Project {
         copy.services = copy.outline();
         names::check(&copy.services)?;
         Ok(copy)
+    }
+
+    fn sieve(&self) -> Sieve {
+        match self.data {
+            Data::Empty => Sieve::of(&self.resolved),
+            Data::Copied => Sieve::default(),
+        }
     }
 
     /// Returns the files.

@@ -1,20 +1,25 @@
 //! An override file with which `docker compose` alone starts a second instance of a project beside the user's own.
 //!
 //! Another project name is not enough. Both instances would have the same ports, container names, named volumes, named
-//! networks and directories.
+//! networks and directories. The file takes what replaces them from the private copy of a run.
+
+mod copies;
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
-use targets::internal::attached::target_for;
 
-use super::{Project, entries, hazards};
+use super::files::Files;
+use super::{Allowance, Options, Project, entries, hazards};
+use crate::backend::docker::owner::Owner;
 use crate::backend::kubectl::{list, text};
 
-/// A server only reads the directories that are mounted here.
-const SETTINGS_DIRS: [&str; 4] = ["/etc", "/usr/local/etc", "/docker-entrypoint-initdb.d", "/run/secrets"];
+/// The fields of a service that the second instance lacks, also if the project gains them later.
+const RESET_FIELDS: [&str; 4] = ["container_name", "ports", "labels", "pull_policy"];
+/// The fields that it takes from the private copy, and lacks if that does.
+const COPIED_FIELDS: [&str; 5] = ["network_mode", "networks", "depends_on", "links", "volumes"];
 
 /// What starts a second instance.
 pub struct SecondInstance {
@@ -22,77 +27,116 @@ pub struct SecondInstance {
     pub files: Vec<PathBuf>,
     /// The text of the file that follows them.
     pub override_file: String,
+    /// The shell commands that copy the writable bind mounts. The file needs their variable.
+    pub preparation: Vec<String>,
+    /// The command that removes those copies.
+    pub removal: Option<String>,
+    /// Whether the engine refuses it while the user's own instance has its networks.
+    pub has_fixed_subnets: bool,
+    services: Json,
+}
+
+/// How a container is connected to one network.
+pub struct Membership {
+    /// The key of the network in the project.
+    pub network: String,
+    /// The names by which the others find it.
+    pub aliases: Vec<String>,
+    /// Its fixed address.
+    pub address: Option<String>,
+}
+
+/// Why plain commands cannot keep a second instance apart from the first.
+#[derive(Debug, thiserror::Error)]
+pub enum Inseparable {
+    /// Its containers run, but the files have changed since.
+    #[error("the service {0} is not in the project's files")]
+    Unknown(String),
+    /// It needs `--allow`.
+    #[error("the service {0} reaches beyond its project")]
+    Hazard(String),
+    /// The files of a writable bind mount are unreadable, or too many lie between its data.
+    #[error("a few commands cannot copy {} without its data", .0.display())]
+    Mount(PathBuf),
+}
+
+impl SecondInstance {
+    /// Returns what a container of this service loses when it is disconnected.
+    pub fn memberships(&self, service: &str) -> Vec<Membership> {
+        let membership = |(network, settings): (&String, &Json)| {
+            let mut aliases = vec![service.to_owned()];
+            aliases.extend(list(&settings["aliases"]).iter().map(|alias| text(alias).to_owned()));
+            let address = settings["ipv4_address"].as_str().map(str::to_owned);
+            Membership { network: network.clone(), aliases, address }
+        };
+        entries(&self.services[service]["networks"]).map(membership).collect()
+    }
 }
 
 impl Project {
-    /// Returns the files of an instance of these services that shares nothing with another, and reaches no other
-    /// machine. The project must be as [`Project::read`] has returned it.
+    /// Returns an instance of the services of `options` that shares nothing with another. The project must have its
+    /// stand-ins.
     ///
     /// # Errors
     /// Says what two instances would share.
-    pub fn second_instance(&self, services: &[String]) -> Result<SecondInstance, String> {
-        if self.has_fixed_subnets() {
-            return Err("the project has fixed subnets".to_owned());
+    pub fn second_instance(&self, options: &Options) -> Result<SecondInstance, Inseparable> {
+        for name in &options.services {
+            if self.resolved["services"][name].is_null() {
+                return Err(Inseparable::Unknown(name.clone()));
+            }
+            if hazards::check(&self.resolved, std::slice::from_ref(name), &BTreeSet::new()).is_err() {
+                return Err(Inseparable::Hazard(name.clone()));
+            }
         }
+        let owner = Owner::default();
+        let sieve = self.sieve();
+        let mut copy = self.private_copy(options, &owner);
+        copies::replace_data_by_volumes(&mut copy, &sieve)?;
+        let files = Files::redirect(&mut copy, Path::new(copies::ROOT), &[], &owner);
+        let preparation = copies::commands(&files, &sieve)?;
+        let absolute = |file: &PathBuf| std::path::absolute(file).unwrap_or_else(|_| file.clone());
+        Ok(SecondInstance {
+            files: self.location.files().iter().map(absolute).collect(),
+            override_file: self.override_file(&copy, options),
+            removal: (!preparation.is_empty()).then(copies::removal),
+            preparation,
+            has_fixed_subnets: self.has_fixed_subnets(),
+            services: copy["services"].take(),
+        })
+    }
+
+    /// Whole lists are replaced, so a mount or a network that the project gains later is not shared either.
+    fn override_file(&self, copy: &Json, options: &Options) -> String {
         let mut file = "services:\n".to_owned();
-        for name in services {
-            file += &self.separated(name).map_err(|reason| format!("the service {name} {reason}"))?;
+        for (name, service) in entries(&copy["services"]) {
+            // Compose would look for a built image under the name of the new project.
+            let _ = writeln!(file, "  {}:\n    image: {}", json!(name), service["image"]);
+            let label_file = self.resolved["services"][name].get("label_file").map(|_| "label_file");
+            for field in RESET_FIELDS.into_iter().chain(label_file) {
+                let _ = writeln!(file, "    {field}: !reset null");
+            }
+            for field in COPIED_FIELDS {
+                let tag = if service[field].is_null() { "!reset" } else { "!override" };
+                let _ = writeln!(file, "    {field}: {tag} {}", service[field]);
+            }
         }
-        // Whole lists are replaced, so a mount or a network that the project gains later is not shared either.
-        for (kind, own) in [("networks", json!({"internal": true})), ("volumes", json!({}))] {
-            let all = Json::from_iter(entries(&self.resolved[kind]).map(|(name, _)| (name, own.clone())));
-            let _ = writeln!(file, "{kind}: !override {all}");
-        }
-        let files = self
-            .location
-            .files()
-            .iter()
-            .map(|file| std::path::absolute(file).unwrap_or_else(|_| file.clone()));
-        Ok(SecondInstance { files: files.collect(), override_file: file })
+        // Compose also checks the networks and volumes of the services that do not start.
+        let networks = entries(&self.resolved["networks"]);
+        let networks = Json::from_iter(networks.map(|(key, network)| (key, own_network(network, options))));
+        let volumes = entries(&self.resolved["volumes"]).chain(entries(&copy["volumes"]));
+        let volumes = Json::from_iter(volumes.map(|(key, _)| (key, json!({}))));
+        file + &format!("networks: !override {networks}\nvolumes: !override {volumes}\n")
     }
+}
 
-    /// Returns the networks of a service.
-    pub fn networks_of(&self, service: &str) -> Vec<String> {
-        entries(&self.resolved["services"][service]["networks"]).map(|(name, _)| name.clone()).collect()
+fn own_network(original: &Json, options: &Options) -> Json {
+    let is_internal = original["internal"] == true || !options.allowed.contains(&Allowance::Internet);
+    let mut network = json!({"internal": is_internal});
+    if !list(&original["ipam"]["config"]).is_empty() {
+        network["ipam"] = original["ipam"].clone();
     }
-
-    /// Returns the entry of a service. The error completes "the service …".
-    fn separated(&self, name: &str) -> Result<String, String> {
-        let service = &self.resolved["services"][name];
-        if service.is_null() {
-            return Err("is not in the project's files".to_owned());
-        }
-        let mode = text(&service["network_mode"]);
-        let has_own_network = mode.is_empty() || mode == "none" || mode.starts_with("service:");
-        if !has_own_network || hazards::check(&self.resolved, &[name.to_owned()], &BTreeSet::new()).is_err() {
-            return Err("reaches beyond its project".to_owned());
-        }
-        // Compose would look for a built image under the name of the new project.
-        let mut entry = format!("  {}:\n    image: {}\n", json!(name), json!(self.image_of(name)));
-        for field in ["container_name", "ports", "labels"] {
-            let _ = writeln!(entry, "    {field}: !reset null");
-        }
-        let mounts = list(&service["volumes"]).iter().map(|mount| self.private_mount(name, mount));
-        let _ = writeln!(entry, "    volumes: !override {}", mounts.collect::<Result<Json, _>>()?);
-        Ok(entry)
+    if original["enable_ipv6"] == true {
+        network["enable_ipv6"] = json!(true);
     }
-
-    /// Replaces a mount through which the service could write to the user's files.
-    fn private_mount(&self, service: &str, mount: &Json) -> Result<Json, String> {
-        if mount["type"] != "bind" || mount["read_only"] == true {
-            return Ok(mount.clone());
-        }
-        let source = Path::new(text(&mount["source"]));
-        let target = text(&mount["target"]);
-        let is_server = self.services.iter().any(|it| it.name == service && target_for(it).is_some());
-        let has_settings = SETTINGS_DIRS.iter().any(|dir| Path::new(target).starts_with(dir));
-        if source.is_file() || has_settings {
-            Ok(json!({"type": "bind", "source": source, "target": target, "read_only": true}))
-        } else if is_server {
-            Ok(json!({"type": "volume", "target": target}))
-        } else {
-            // It can be code as well as data.
-            Err(format!("can write to {}", source.display()))
-        }
-    }
+    network
 }

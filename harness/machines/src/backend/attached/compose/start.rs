@@ -17,7 +17,6 @@ use serde_json::Value as Json;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 
-use super::data::{Data, Sieve};
 use super::dead_ends::SUBNETS_TAKEN;
 use super::files::{self, DISKS, DiskUser, Files};
 use super::location::command;
@@ -149,7 +148,7 @@ impl Project {
         let request =
             VolumeCreateRequest { name: Some(name.clone()), labels, ..VolumeCreateRequest::default() };
         let root = docker.create_volume(request).await.map_err(engine_error("create a volume"))?.mountpoint;
-        let sieve = if self.data == Data::Empty { Sieve::of(&self.resolved) } else { Sieve::default() };
+        let sieve = self.sieve();
         let files = Files::redirect(copy, Path::new(&root), &disk_users, cleanup.owner());
 
         // The engine writes to a volume only through a container, which need not run.
