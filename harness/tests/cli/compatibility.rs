@@ -15,10 +15,8 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
+use crate::outside;
 use crate::program::{LIMIT, Running, finish};
-
-#[path = "../../../checkers/tests/suite/outside.rs"]
-mod outside;
 
 mod hunts;
 mod programs;

@@ -91,6 +91,8 @@ mod listings;
 mod maelstrom;
 mod manual_tables;
 mod nodes;
+#[path = "../../../checkers/tests/suite/outside.rs"]
+mod outside;
 mod pacing;
 mod program;
 mod reference;

@@ -15,6 +15,7 @@
 //! | `shared_servers`, `secrets` | the data of built-in clients in running containers; what a run masks |
 //! | `disks` | a power failure keeps what it keeps on local nodes |
 //! | `sidecars` | their security options, and their restarts |
+//! | `reported` | the projects that once got a wrong result, from files outside the repository |
 //! | `endings` | no ending leaves a resource or a fault |
 
 mod advice;
@@ -29,6 +30,7 @@ mod printed;
 mod private;
 mod project;
 mod refusals;
+mod reported;
 mod running;
 mod schema;
 mod secrets;

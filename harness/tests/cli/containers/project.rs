@@ -155,6 +155,14 @@ fn old_data_accuses_no_correct_system() {
     engine.dir.file("register.toml", register);
     let ended = engine.execute("run register.toml --rate 50 -t 3s -f none").with_code(2);
     assert_has(&ended.stdout, "set `data = \"empty\"` in the target file");
+
+    // No other command passes a run whose violation was withdrawn.
+    let case = "[[case]]\nname = 'old'\nrun = 'register.toml --rate 50 -t 3s -f none'";
+    engine.dir.file("suite.toml", case);
+    let hunt = "hunt register.toml --rate 50 -t 3s -f pause --first --no-shrink --jobs 1 --budget 30s";
+    for command in ["check runs/latest", "suite suite.toml", hunt] {
+        assert_has(&engine.execute(command).with_code(2).stdout, "the copy started with your data");
+    }
 }
 
 #[test]
