@@ -10,7 +10,7 @@ use thiserror::Error;
 use workloads::Workload;
 use workloads::nearest::did_you_mean;
 
-use super::compose_overview;
+use super::{chart_overview, compose_overview};
 use crate::faults::schedule::read::ScheduleError;
 use crate::faults::spec::FaultError;
 
@@ -69,6 +69,9 @@ pub(crate) fn target_by_name(name: &str) -> Result<Arc<dyn Adapter>, PlanError> 
             "a URL is not a target; write `stormglass run redis --endpoint URL`, or the same with etcd"
                 .to_owned(),
         ));
+    }
+    if chart_overview::is_for_kubernetes(name) {
+        return Err(PlanError::Bad(chart_overview::explain(name)));
     }
     if compose_overview::is_compose_file(name) {
         return Err(PlanError::Bad(compose_overview::explain(name)));

@@ -10,7 +10,7 @@
 //! | `inputs` | copies of the user's files, which a stored run keeps |
 //! | `doctor` | probes what this machine can do |
 //! | `workload_file` | workloads from files, and their generator and checker programs |
-//! | `deployment`, `compose_overview` | the Compose project, containers or pods of a run; the services of a Compose file |
+//! | `deployment`, `compose_overview`, `chart_overview` | the Compose project, containers or pods of a run; the commands for a Compose file or a chart |
 //! | `backend` | selects and prepares a backend; the simulated one |
 //! | `run` | the phases of a run: deployment, load, recovery, final reads |
 //! | `check` | runs the checkers, finds the other failures, and computes the verdict |
@@ -19,6 +19,7 @@
 //! | `metrics` | metrics for Prometheus |
 
 pub(crate) mod backend;
+mod chart_overview;
 pub mod check;
 pub(crate) mod compose_overview;
 pub(crate) mod deployment;

@@ -449,6 +449,11 @@ fn validate(request: &Request, target: &dyn Adapter, nodes: &[String]) -> Result
             _ => "a partition (any)".to_owned(),
         };
         let have = match request.place_name() {
+            _ if count == nodes.len() && target.capabilities().attachment.is_some() => {
+                format!(
+                    "each container or pod is one, and the run has {count}; use other faults, such as `pause` or `crash`"
+                )
+            }
             _ if count == nodes.len() => format!("the cluster has {count}"),
             Some(place) => format!("`{place}` has {count}"),
             None => format!("it may affect only {count}"),

@@ -178,3 +178,23 @@ fn a_suite_finds_the_project_beside_it_and_its_plan_depends_on_the_content() {
     dir.file("first/suite.toml", &case("redis --compose compose.yaml --dry-run"));
     assert_refused(&dir, &compose, "suite first/suite.toml", "--dry-run has no result");
 }
+
+#[test]
+fn a_chart_or_a_manifest_gets_the_command_for_pods() {
+    let dir = TestDir::new();
+    dir.file("Chart.yaml", "\u{feff}apiVersion: v2\r\nname: db");
+    dir.file("values.yaml", "replicas: 3");
+    dir.file("db.yml", "---\n# The database\nkind: Pod\napiVersion: v1");
+    for path in [".", "Chart.yaml", "values.yaml", "db.yml"] {
+        assert_refused(&dir, dir.path(), &format!("run {path}"), "stormglass run TARGET --pods SELECTOR");
+    }
+}
+
+#[test]
+fn a_partition_of_one_container_is_refused_with_other_faults() {
+    let Some(compose) = compose_dir() else { return };
+    let dir = TestDir::new();
+    dir.file("compose.yaml", DURABLE);
+    assert_refused(&dir, &compose, &format!("{RUN} --faults partition"), "such as `pause` or `crash`");
+    assert_refused(&dir, &compose, &format!("{RUN} --faults pause,crash --dry-run"), NO_ENGINE);
+}
