@@ -47,9 +47,17 @@ fn overview(name: &str, file: &str, services: &[ServiceOutline]) -> String {
     if !runs.is_empty() {
         text.push_str("\nTest a server with a built-in client:\n\n");
     }
-    for SuggestedRun { target, services } in runs {
+    for SuggestedRun { target, services, .. } in &runs {
         let flags = String::from_iter(services.iter().map(|name| format!(" --service {}", quote(name))));
         let _ = writeln!(text, "  stormglass run {target} --compose {file}{flags}");
+    }
+    if runs.iter().any(|run| !run.proxies.is_empty()) {
+        text.push_str("\nThat connects to the servers directly. To go through a proxy:\n\n");
+    }
+    for SuggestedRun { target, proxies, .. } in &runs {
+        for proxy in proxies {
+            let _ = writeln!(text, "  stormglass run {target} --compose {file} --service {}", quote(proxy));
+        }
     }
     text + &format!(
         "\nOr write a target file for your application:\n\n  stormglass new tests --compose {file}"

@@ -64,6 +64,7 @@ fn the_primary_behind_a_proxy_is_killed() {
     engine.load("postgres=postgres:15 nginx=nginx:latest");
     let args = "run postgres --compose compose.yaml --service proxy -w set --faults kill:primaries -t 10s -r 30 --seed 1";
     assert_has(&engine.execute(args).with_code(1).stdout, "a kill of db-1");
+    assert_has(&engine.execute("run .").stderr, "stormglass run postgres --compose . --service proxy");
 }
 
 #[test]

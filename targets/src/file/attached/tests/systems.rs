@@ -101,6 +101,20 @@ fn tools_and_clients_of_a_product_are_not_its_servers() {
 }
 
 #[test]
+fn a_proxy_is_suggested_only_for_the_protocol_that_it_passes_on() {
+    let shared = "DB_HOST=db DATABASE_URL=postgres://db:5432/shop REDIS_HOST=cache";
+    let services = [
+        service("db", "postgres:18", ""),
+        service("cache", "redis:7", ""),
+        with_variables(shared, service("pool", "edoburu/pgbouncer", "")),
+        with_variables(shared, after("db", service("web", "nginx", ""))),
+        with_file("/haproxy.cfg", "server one cache:6379 check", service("balancer", "haproxy", "")),
+    ];
+    let proxies = Vec::from_iter(suggested_runs(&services).into_iter().map(|run| run.proxies));
+    assert_eq!(proxies, [["pool"], ["balancer"]]);
+}
+
+#[test]
 fn patroni_gets_its_coordinators_and_comes_before_them() {
     assert_eq!(suggested(&patroni()), ["postgres", "etcd"]);
     let Attached { target, services, .. } = attached("postgres", &patroni(), &[]).unwrap();
