@@ -8,6 +8,8 @@ use crate::text::words::sentence;
 
 const LONGER_WAIT: &str = "If the system only needs more time, such as for a redelivery timeout, raise \
                            --recovery-limit or set `redelivers_within` in its target file.";
+/// A built-in client on containers has no target file.
+const LONGER_WAIT_FOR_SERVERS: &str = "If the servers only need more time, raise --recovery-limit.";
 
 /// Adds the wait to an explanation that depends on it.
 pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
@@ -16,10 +18,12 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
     let has_crash = record.log.crashes.iter().any(|crash| crash.excuse.is_none());
     let has_jobs = record.results.checker("jobs").is_some();
     let names_part = record.log.first::<StuckPartEvent>().is_some();
+    let has_only_servers = record.deployment.is_some() && record.plan.roles.iter().all(|role| !role.is_own);
+    let longer_wait = if has_only_servers { LONGER_WAIT_FOR_SERVERS } else { LONGER_WAIT };
     match explanation.outcome {
         Outcome::Violation if rests_on(&wait, record, explanation) => explanation.notes.push(format!(
             "Data that arrives later would change this result: the run {} for {:.1} s, and nothing arrived in \
-             the last {:.1} s. {LONGER_WAIT}",
+             the last {:.1} s. {longer_wait}",
             if has_jobs { "waited" } else { "kept reading" },
             wait.seconds,
             wait.quiet_seconds
@@ -35,7 +39,7 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
             explanation.sentence =
                 format!("{stop}. Nothing arrived in the last {:.1} s of the run.", wait.quiet_seconds);
             explanation.advise(&format!(
-                "Check that the consumers still run, and that they reconnect. {LONGER_WAIT}"
+                "Check that the consumers still run, and that they reconnect. {longer_wait}"
             ));
         }
         Outcome::Unknown if wait.unproven() == Some(Unproven::StillProgressing) && !has_crash => {

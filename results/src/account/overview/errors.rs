@@ -40,7 +40,7 @@ pub(super) fn count<'a, 'h: 'a>(
     let mut groups: BTreeMap<Vec<&str>, ErrorCount> = BTreeMap::new();
     for problem in problems {
         let Some(error) = problem.error.as_deref().map(cause) else { continue };
-        let key = stable_words(error);
+        let key = stable_words(error, problem.request.node.map(|node| node.as_str()));
         if groups.len() >= MAX_GROUPS && !groups.contains_key(&key) {
             continue;
         }
@@ -68,10 +68,11 @@ fn cause(error: &str) -> &str {
 }
 
 /// Drops slots, revisions and keys, which differ between requests. Keeps codes, nodes and addresses.
-fn stable_words(error: &str) -> Vec<&str> {
+fn stable_words<'e>(error: &'e str, node: Option<&str>) -> Vec<&'e str> {
     let is_stable = |word: &str| {
         let is_address = word.trim_end_matches(':').contains(':') && !word.starts_with('\'');
-        !word.contains(|c: char| c.is_ascii_digit()) || word.starts_with('n') || is_address
+        let is_node = word.starts_with('n') || node == Some(word.trim_end_matches(':'));
+        !word.contains(|c: char| c.is_ascii_digit()) || is_node || is_address
     };
     let mut words = error.split(' ');
     words.next().into_iter().chain(words.filter(|word| is_stable(word))).collect()

@@ -149,13 +149,18 @@ impl Overview {
                 .notes
                 .push("The partitions cut off only clients, and never separated the servers.".to_owned());
         }
+        let deployment = Deployment::of(&log);
+        // The servers that Stormglass configures have timeouts that fit its faults.
+        if deployment.is_some() && results.exit_code == exit_code::VALID {
+            explanation.notes.extend(servers::untested_failover(&servers, &log));
+        }
         Overview {
             judgement,
             explanation,
             promise,
             clock,
             servers,
-            deployment: Deployment::of(&log),
+            deployment,
             server_events: events::describe(&outside, &addresses, clock),
             outages,
             outages_omitted,

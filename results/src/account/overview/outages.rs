@@ -95,6 +95,12 @@ impl Outage {
         format!("{:.1} s{}", self.seconds, if self.ongoing { ", until the end" } else { "" })
     }
 
+    /// Returns the most telling error. It has its count if most operations failed with others.
+    pub(crate) fn main_error(&self) -> Option<String> {
+        let ErrorCount { error, count, .. } = self.errors.first()?;
+        Some(if 2 * count < self.failed { format!("{count}× {error}") } else { error.clone() })
+    }
+
     /// Returns a phrase such as `12 failed, 40 others served`.
     pub(crate) fn counts(&self) -> String {
         let served = if self.served == 1 { "other served" } else { "others served" };

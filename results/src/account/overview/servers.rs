@@ -4,8 +4,9 @@ use checkers::internal::cold;
 use serde::Serialize;
 
 use super::WallClock;
-use crate::record::nemesis::NemesisLog;
+use crate::record::fault_classes::Effect;
 use crate::record::nemesis::events::{FromValue, RestartEvent, ServerEvent};
+use crate::record::nemesis::{Attempt, NemesisLog, Outcome};
 use crate::text::words::{clean, list};
 
 const MAX_SERVERS: usize = 1000;
@@ -84,6 +85,22 @@ pub(super) fn changes(servers: &[Server], clock: WallClock) -> Vec<String> {
     let moves = moves.iter().map(|(change, names)| format!("The role of {} changed {change}.", list(names)));
     sentences.extend(moves);
     sentences
+}
+
+/// Returns a note if there were replicas and faults, but no replica ever took over.
+pub(super) fn untested_failover(servers: &[Server], log: &NemesisLog) -> Option<String> {
+    let first = &log.primaries.iter().find(|sample| !sample.claims.is_empty())?.claims;
+    let was_first = |node: &String| first.iter().any(|(primary, _)| primary == node);
+    let has_replica = servers.iter().any(|server| !server.states.is_empty() && !was_first(&server.node));
+    let has_changed =
+        log.primaries.iter().flat_map(|sample| &sample.claims).any(|(node, _)| !was_first(node));
+    let could_cause_one = |attempt: &Attempt| {
+        let interrupts = attempt.class == "partition" || !matches!(Effect::of(&attempt.class), Effect::Other);
+        interrupts && attempt.outcome == Outcome::Installed
+    };
+    let note = "No replica was seen to become primary. If the system has a failover, test it with a longer fault: \
+                --faults partition:primaries --fault-interval 60s --time-limit 3m";
+    (has_replica && !has_changed && log.attempts.iter().any(could_cause_one)).then(|| note.to_owned())
 }
 
 impl Server {

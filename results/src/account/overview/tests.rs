@@ -180,3 +180,34 @@ fn summary_shows_the_overview_at_any_width() {
     assert_eq!(stored["outages"][0]["started_at"], "2026-11-21T00:56:05.000Z");
     assert_eq!(serde_json::from_value::<RunResults>(stored).unwrap(), results);
 }
+
+#[test]
+fn an_error_is_counted_only_for_its_own_container_and_its_own_operations() {
+    let errors =
+        ["no response from db-1 in time", "no response from db-2 in time", "no response from db-3 in time"];
+    let mut events =
+        simulate(10, |ms, node, _| (1, (6000..9000).contains(&ms).then_some(errors[node as usize - 1])));
+    for node in events.iter_mut().filter_map(|event| event.node.as_mut()) {
+        *node = node.as_str().replace('n', "db-").as_str().into();
+    }
+    let (_, overview) = analyze(events);
+    assert_eq!(Vec::from_iter(overview.errors.iter().map(|error| error.count)), [100; 3]);
+    assert!(overview.outages[0].main_error().unwrap().starts_with("100× no response"));
+}
+
+#[test]
+fn a_failover_is_untested_if_faults_leave_the_primary_in_place() {
+    let is_untested = |class: &str, later_primary: &str| {
+        let fault = json!({"time": 0, "process": "nemesis", "type": "info", "f": class, "outcome": "installed",
+                           "value": {"id": 0, "action": "install"}});
+        let mut events = simulate(20_000, |_, _, _| (0, None));
+        events.push(mark("primaries", json!({"n1": null})));
+        events.push(serde_json::from_value(fault).unwrap());
+        events.push(mark("primaries", json!({})));
+        events.push(mark("primaries", json!({later_primary: null})));
+        let log = NemesisLog::of(&History::new(events).unwrap());
+        servers::untested_failover(&servers::all(&log, WallClock::default()), &log).is_some()
+    };
+    assert!(is_untested("partition", "n1") && is_untested("kill", "n1"));
+    assert!(!is_untested("partition", "n2") && !is_untested("clock", "n1"));
+}

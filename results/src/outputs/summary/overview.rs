@@ -55,7 +55,7 @@ impl FullSummary<'_> {
         }
         let lines = outages.into_iter().flat_map(|outage| {
             let interval = self.overview.clock.interval(outage.from, outage.to);
-            let error = outage.errors.first().map(|first| format!("; {}", first.error)).unwrap_or_default();
+            let error = outage.main_error().map(|error| format!("; {error}")).unwrap_or_default();
             [
                 format!("{interval} ({}): {}", outage.length(), outage.affected()),
                 format!("  {}{error}", outage.counts()),
