@@ -37,7 +37,7 @@ pub use crate::record::crash_cause::{
     Circumstances, CrashCause, Endings, ExitEvent, Exposure, ProtocolMistake,
 };
 pub use crate::record::deployment::{
-    Container, ContainerOrigin, Deployment, ReportedServer, SETTINGS, STEP_LOG_PREFIX, Volume,
+    Container, ContainerOrigin, Deployment, ReportedServer, STEP_LOG_PREFIX, Volume,
 };
 pub use crate::record::early_end::{CAUSE, EarlyEnd, WithCause};
 pub use crate::record::failure_events::{BrokenInvariantEvent, FailedUpgradeEvent, SeveralPrimariesEvent};

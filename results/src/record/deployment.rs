@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::Payload;
+use crate::text::shorten;
 
 /// Precedes the name of a service that has run once, in the name of its log in the run's directory.
 pub const STEP_LOG_PREFIX: &str = "step-";
+const MAX_VALUE_CHARS: usize = 200;
 
 /// The containers of a run. It has nothing from their environment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -38,7 +40,7 @@ pub struct Container {
     pub command: Vec<String>,
     /// What is mounted in it.
     pub volumes: Vec<Volume>,
-    /// What its server has answered to the product's own client.
+    /// What its server has answered to the product's own client, or else to that of the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server: Option<ReportedServer>,
     /// How the platform's own commands find it.
@@ -67,7 +69,7 @@ pub struct ReportedServer {
     /// Such as `Valkey 9.0.0`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Those of the [`SETTINGS`] that it has.
+    /// Those of the `SETTINGS` that it has.
     pub settings: BTreeMap<String, String>,
     /// The command of a client in the container that can write any key, if it needs no secret among its words.
     pub client: Vec<String>,
@@ -104,7 +106,7 @@ pub enum Concern {
 }
 
 /// The settings that a run records, in the order in which results name them. None of them holds a secret.
-pub const SETTINGS: &[(&str, &[Concern])] = &[
+const SETTINGS: &[(&str, &[Concern])] = &[
     // Redis
     ("dir", &[Concern::Directory]),
     ("appendonly", &[Concern::Persistence]),
@@ -167,6 +169,16 @@ impl Deployment {
         let Some(own) = &container.server else { return false };
         let servers = self.containers.iter().filter_map(|other| other.server.as_ref());
         servers.filter(|other| other.protocol == own.protocol).count() > 1
+    }
+}
+
+impl ReportedServer {
+    /// Keeps only the `SETTINGS` of a server, because its others can be secrets.
+    pub fn new<'a>(protocol: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> Self {
+        let setting =
+            |(name, _): &(&str, _)| Some(((*name).to_owned(), shorten(value_of(name)?, MAX_VALUE_CHARS)));
+        let settings = SETTINGS.iter().filter_map(setting).collect();
+        ReportedServer { protocol: protocol.to_owned(), settings, ..ReportedServer::default() }
     }
 }
 

@@ -176,6 +176,10 @@ pub trait Attachment: Send + Sync {
     /// Returns the secrets that are known so far. Running containers show more than their outline.
     fn secrets(&self) -> Arc<DeploymentSecrets>;
 
+    /// Asks a server with the login of the clients. Returns its protocol and its settings, which can have secrets.
+    async fn reported_settings(&self, node: &NodeAddress)
+    -> Option<(&'static str, BTreeMap<String, String>)>;
+
     /// Returns the setup steps that were still at work when the servers were found.
     fn unfinished_steps(&self) -> &[String];
 }

@@ -1,5 +1,6 @@
 //! A client for MySQL, MariaDB and Galera.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -297,6 +298,12 @@ impl Protocol for MySql {
         let version = text(connection.query_first("SELECT version()").await.ok()??, 0)?;
         let server = super::describe::mysql(&version);
         Some(ServerInfo { role: galera_state(&mut connection).await.ok()?, ..server })
+    }
+
+    async fn settings(&self, address: &str) -> Option<BTreeMap<String, String>> {
+        let mut connection = self.dial(address).await.ok()?;
+        let rows: Vec<Row> = connection.query("SHOW GLOBAL VARIABLES").await.ok()?;
+        Some(rows.into_iter().filter_map(|row| text(row.clone(), 0).zip(text(row, 1))).collect())
     }
 
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {

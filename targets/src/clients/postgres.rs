@@ -4,6 +4,7 @@ mod connector;
 mod drills;
 pub mod lock;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -170,6 +171,10 @@ impl Protocol for Configured {
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         self.postgres.status(address).await
+    }
+
+    async fn settings(&self, address: &str) -> Option<BTreeMap<String, String>> {
+        self.postgres.settings(address).await
     }
 
     async fn standing(&self, address: &str) -> Result<Standing, Rebuff> {

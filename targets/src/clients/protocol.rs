@@ -1,5 +1,6 @@
 //! What a built-in protocol implements. `compat` converts between these traits and the released ones.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -49,6 +50,11 @@ pub trait Protocol: Send + Sync {
     /// Returns the product, version and role of the server at `address`, or `None` if it does not
     /// answer or cannot tell.
     async fn describe(&self, _address: &str) -> Option<ServerInfo> {
+        None
+    }
+
+    /// Returns the settings that the server shows to this login. Some of them can be secrets.
+    async fn settings(&self, _address: &str) -> Option<BTreeMap<String, String>> {
         None
     }
 

@@ -14,6 +14,7 @@ mod redirect;
 mod transactions;
 pub(crate) mod usage;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -179,6 +180,18 @@ impl Protocol for RedisProtocol {
             Ok(status) => server.with_role(if status.primary { "primary" } else { "replica" }),
             Err(_) => server,
         })
+    }
+
+    async fn settings(&self, address: &str) -> Option<BTreeMap<String, String>> {
+        let mut connection = self.dialer.dial(address).await.ok()?;
+        let Reply::List(items) = connection.exchange(&["CONFIG", "GET", "*"]).await.ok()? else {
+            return None;
+        };
+        let setting = |pair: &[Reply]| match pair {
+            [Reply::Text(name), Reply::Text(value)] => Some((name.clone(), value.clone())),
+            _ => None,
+        };
+        Some(items.chunks(2).filter_map(setting).collect())
     }
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {

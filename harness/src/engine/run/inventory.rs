@@ -1,6 +1,11 @@
 //! Records what the containers or pods of a run consist of, without their secrets.
 
+use std::time::Duration;
+
+use futures_util::future::join_all;
 use machines::nodes::Cluster;
+use results::internal::{Container, ReportedServer};
+use tokio::time::timeout;
 
 use super::servers::without_secrets;
 use crate::engine::backend::Backend;
@@ -11,17 +16,30 @@ use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
 const STARS: &str = "***";
+const SETTINGS_LIMIT: Duration = Duration::from_secs(5);
 
 /// Call it before the load, while every server is up.
 pub(super) async fn record(plan: &Plan, cluster: &Cluster, recorder: &Recorder) {
     let Backend::Attached(options) = &plan.backend else { return };
     let mut deployment = cluster.deployment().await;
     options.source.describe_original(&mut deployment);
+    let unasked = deployment.containers.iter_mut().filter(|container| container.server.is_none());
+    join_all(unasked.map(|container| ask_as_client(cluster, container))).await;
     let secrets = Secrets::new(&plan.all_secrets());
     for container in &mut deployment.containers {
         container.command = masked_command(&container.command, &secrets);
     }
     record_event(recorder, &deployment);
+}
+
+/// The client in a container lacks the certificates and the passwords in files, which the run's clients have found.
+async fn ask_as_client(cluster: &Cluster, container: &mut Container) {
+    let Some(attachment) = cluster.adapter().capabilities().attachment else { return };
+    let addresses = cluster.addresses();
+    let Some(node) = addresses.iter().find(|node| node.name.as_str() == container.node) else { return };
+    if let Ok(Some((protocol, all))) = timeout(SETTINGS_LIMIT, attachment.reported_settings(node)).await {
+        container.server = Some(ReportedServer::new(protocol, |name| all.get(name).map(String::as_str)));
+    }
 }
 
 /// Masks more than the known secrets, because a project can spell out a password anywhere.

@@ -24,6 +24,11 @@ pub fn run_suggested(engine: &Engine, flags: &str) -> Ended {
     engine.execute(&format!("run {} {flags}", suggested.expect(&overview)))
 }
 
+/// Returns the settings of the first server in the latest run.
+pub fn recorded_settings(engine: &Engine) -> serde_json::Value {
+    engine.dir.json("results.json")["deployment"]["containers"][0]["server"]["settings"].take()
+}
+
 #[track_caller]
 pub fn assert_valid(images: &str, project: &str) {
     let Some(engine) = with_project(images, project) else { return };
@@ -196,4 +201,23 @@ database = "shop"
     let Some(engine) = with_project("postgres=postgres:15", project) else { return };
     engine.dir.file("shop.toml", target);
     engine.execute(&format!("run shop.toml {SHORT}")).with_code(0);
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn settings_are_recorded_although_the_client_in_the_container_cannot_log_in() {
+    let project = "
+services:
+  a: { image: postgres:15, command: -p 5433, environment: { POSTGRES_PASSWORD: example } }
+  b:
+    image: mariadb:10
+    environment: { MARIADB_RANDOM_ROOT_PASSWORD: 1, MARIADB_USER: u, MARIADB_PASSWORD: made-up, MARIADB_DATABASE: d }
+";
+    let Some(engine) = with_project("postgres=postgres:15 mariadb=mariadb:10", project) else { return };
+    for (target, name, value) in
+        [("postgres", "fsync", "on"), ("mysql", "innodb_flush_log_at_trx_commit", "1")]
+    {
+        engine.execute(&format!("run {target} --compose . {SHORT}")).with_code(0);
+        assert_eq!(recorded_settings(&engine)[name], value);
+    }
 }

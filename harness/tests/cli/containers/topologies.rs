@@ -4,7 +4,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair}
 
 use super::assert_has;
 use super::engine::Engine;
-use super::stock::{SHORT, assert_valid, run_suggested, with_project};
+use super::stock::{SHORT, assert_valid, recorded_settings, run_suggested, with_project};
 use crate::program::is_installed;
 
 /// The replica lags by an hour, so any read from it would be stale.
@@ -220,6 +220,7 @@ services:
     write_certificates(&engine, "elsewhere.example");
     assert_has(&run_suggested(&engine, &given).with_code(254).stderr, "not valid for name");
     run_suggested(&engine, SHORT).with_code(0);
+    assert_eq!(recorded_settings(&engine)["appendonly"], "no");
 }
 
 #[test]

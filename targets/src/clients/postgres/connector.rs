@@ -1,5 +1,7 @@
 //! Opens connections to PostgreSQL, and makes the requests that belong to no workload.
 
+use std::collections::BTreeMap;
+
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
@@ -72,6 +74,12 @@ impl Connector {
         let connection = self.dial(address).await.ok()?;
         let server = crate::clients::describe::postgres(&connection.text("SELECT version()").await?)?;
         Some(server.with_role(if connection.is_primary().await.ok()? { "primary" } else { "standby" }))
+    }
+
+    pub(super) async fn settings(&self, address: &str) -> Option<BTreeMap<String, String>> {
+        let connection = self.dial(address).await.ok()?;
+        let rows = connection.client.query_typed("SELECT name, setting FROM pg_settings", &[]).await.ok()?;
+        Some(rows.iter().filter_map(|row| row.try_get(0).ok().zip(row.try_get(1).ok())).collect())
     }
 
     /// A server is primary unless it is in recovery.

@@ -61,7 +61,7 @@ fn configure(target: &FileTarget, cluster: &[NodeAddress], options: &TargetOptio
 }
 
 /// Returns the client and the address of a node, if its protocol is built in.
-fn client_of(target: &FileTarget, node: &NodeAddress) -> Option<(Arc<dyn Protocol>, String)> {
+pub(super) fn client_of(target: &FileTarget, node: &NodeAddress) -> Option<(Arc<dyn Protocol>, String)> {
     target.definition.client.driver()?;
     let started = target.last_start(&node.name).ok()?;
     let Transport::Store(protocol) = &started.transport else { return None };

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
+use super::answering::client_of;
 use super::logins::{self, Options};
 use super::products::{Ports, Product};
 use super::secrets::Collector;
 use super::settings::Settings;
 use super::{AttachedTarget, Clients, companions, tls};
+use crate::adapter::ExistingServers;
 use crate::adapter::attachment::{
     Activity, Attachment, DeploymentSecrets, ServiceOutline, Starting, Unready,
 };
@@ -141,6 +143,24 @@ impl Attachment for AttachedTarget {
 
     fn secrets(&self) -> Arc<DeploymentSecrets> {
         Arc::clone(&self.learned().secrets)
+    }
+
+    async fn reported_settings(
+        &self,
+        node: &NodeAddress,
+    ) -> Option<(&'static str, BTreeMap<String, String>)> {
+        let behind = self.address_behind(node);
+        if behind.is_none() && (!self.serves(node) || self.is_entrance(&node.name)) {
+            return None;
+        }
+        let (protocol, address) = match &self.clients {
+            Clients::Discovered(endpoints) => {
+                let address = behind.map(str::to_owned).or_else(|| endpoints.endpoint(node))?;
+                (endpoints.known_system()?.protocol(), address)
+            }
+            Clients::OfFile(target) => client_of(target, node)?,
+        };
+        Some((self.product?.protocol, protocol.settings(&address).await?))
     }
 
     fn unfinished_steps(&self) -> &[String] {

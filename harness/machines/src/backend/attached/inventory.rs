@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use results::internal::{Container, Deployment, ReportedServer, SETTINGS};
+use results::internal::{Container, Deployment, ReportedServer};
 use targets::internal::attached::{ServiceOutline, target_for};
 use targets::internal::secret_in;
 
@@ -11,7 +11,7 @@ use super::usual_clients::{UsualClient, usual_client};
 
 /// The run begins without the settings of a server that takes longer.
 const SERVER_LIMIT: Duration = Duration::from_secs(15);
-const MAX_VALUE_CHARS: usize = 200;
+const MAX_VERSION_CHARS: usize = 200;
 
 /// Describes one member. Its command lacks the secrets of its own environment, but may have others.
 pub(super) async fn describe(platform: &dyn Inventory, node: &str, member: &Member) -> Option<Deployment> {
@@ -58,15 +58,11 @@ async fn ask_server(
 }
 
 fn server(usual: &UsualClient, answer: &str, client: Vec<String>) -> ReportedServer {
-    let short = |value: &str| String::from_iter(value.chars().take(MAX_VALUE_CHARS));
-    let version = |(name, product): &(&str, &str)| Some(format!("{product} {}", short(field(answer, name)?)));
-    let setting = |(name, _): &(&str, _)| Some(((*name).to_owned(), short(field(answer, name)?)));
-    ReportedServer {
-        protocol: usual.protocol.to_owned(),
-        version: usual.versions.iter().find_map(version),
-        settings: SETTINGS.iter().filter_map(setting).collect(),
-        client,
-    }
+    let version = |(name, product): &(&str, &str)| {
+        Some(format!("{product} {:.MAX_VERSION_CHARS$}", field(answer, name)?))
+    };
+    let reported = ReportedServer::new(usual.protocol, |name| field(answer, name));
+    ReportedServer { version: usual.versions.iter().find_map(version), client, ..reported }
 }
 
 /// Returns a value that follows its name after one separator, or on the next line.
