@@ -1,8 +1,12 @@
 //! Provides the container image: the user's, or a minimal one that has only Stormglass.
 
+use std::io::{self, Write};
+
 use bollard::models::CreateImageInfo;
 use bollard::query_parameters::CreateImageOptionsBuilder;
 use bollard::{Docker, body_full};
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use futures_util::StreamExt;
 
 use super::bundle::AgentBundle;
@@ -27,6 +31,14 @@ pub(in crate::backend) async fn require(docker: &Docker, name: &str) -> Result<(
     if exists(docker, name).await? { Ok(()) } else { Err(DockerError::NoImage(name.to_owned())) }
 }
 
+/// With the containerd store, Docker compresses a plain archive, which can outlast the request on a busy machine. It
+/// takes one in this format as it is.
+fn as_gzip(archive: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::none());
+    encoder.write_all(archive)?;
+    encoder.finish()
+}
+
 /// Returns the name of an image that has only this binary, creating the image if needed.
 pub(in crate::backend) async fn of_this_program(
     docker: &Docker,
@@ -39,7 +51,7 @@ pub(in crate::backend) async fn of_this_program(
     if exists(docker, &name).await? {
         return Ok(name);
     }
-    let files = bundle.root_files().map_err(local_error)?;
+    let files = bundle.root_files().and_then(|files| as_gzip(&files)).map_err(local_error)?;
     let options = CreateImageOptionsBuilder::new()
         .from_src("-")
         .repo(REPOSITORY)
