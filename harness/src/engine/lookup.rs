@@ -70,10 +70,12 @@ pub(crate) fn target_by_name(name: &str) -> Result<Arc<dyn Adapter>, PlanError> 
                 .to_owned(),
         ));
     }
-    if chart_overview::is_for_kubernetes(name) {
+    // A directory can have both a chart and a Compose file.
+    let is_project = Path::new(name).is_dir() && compose_overview::is_compose_file(name);
+    if !is_project && chart_overview::is_for_kubernetes(name) {
         return Err(PlanError::Bad(chart_overview::explain(name)));
     }
-    if compose_overview::is_compose_file(name) {
+    if name == "." || compose_overview::is_compose_file(name) {
         return Err(PlanError::Bad(compose_overview::explain(name)));
     }
     if is_file_name(name) {

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `clients` | a target file, read for its clients alone |
 //! | `products` | recognizes the servers of the built-in clients |
+//! | `proxies` | the proxies through which a run is suggested |
 //! | `selection` | which services a run has |
 //! | `companions` | recognizes Sentinels and setup steps |
 //! | `topology` | which servers seem to belong together, and the runs to suggest |
@@ -22,6 +23,7 @@ pub(super) mod clients;
 mod companions;
 mod logins;
 mod products;
+mod proxies;
 mod sample_requests;
 mod secrets;
 mod selection;

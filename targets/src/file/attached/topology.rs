@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 
 use super::companions::{is_sentinel, is_setup_step};
 use super::products::{Product, is_proxy};
+use super::proxies::entrance;
 use super::settings::Settings;
 use super::words;
 use crate::adapter::attachment::ServiceOutline;
@@ -17,16 +18,6 @@ const ROLE_WORDS: [&str; 9] =
 const COORDINATORS: [&str; 3] = ["etcd", "consul", "zookeeper"];
 /// Parts of the settings and images of Galera's members.
 const GALERA_MARKS: [&str; 4] = ["gcomm:", "mariadb-galera", "mariadb_galera", "xtradb-cluster"];
-/// Parts of the images of the proxies that speak only one protocol.
-const POOLERS: [(&str, &str); 7] = [
-    ("pgbouncer", "postgres"),
-    ("pgpool", "postgres"),
-    ("pgcat", "postgres"),
-    ("odyssey", "postgres"),
-    ("proxysql", "mysql"),
-    ("maxscale", "mysql"),
-    ("mysql-router", "mysql"),
-];
 
 /// A run that tests one system of a deployment with a built-in client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +26,7 @@ pub struct SuggestedRun {
     pub target: &'static str,
     /// The values of `--service`. There are none if the deployment has no other system of this product.
     pub services: Vec<String>,
-    /// The proxies in front of its servers. The run connects past them, unless `--service` names one.
+    /// The values of `--service` with which clients go through a proxy instead.
     pub proxies: Vec<String>,
 }
 
@@ -156,22 +147,6 @@ pub(super) fn behind(product: &Product, proxy: &ServiceOutline, all: &[ServiceOu
     systems.concat()
 }
 
-/// Returns whether a service surely passes on the protocol of a server. A web proxy often has its address too, in the
-/// variables that it shares with the application.
-fn forwards_to(product: &Product, proxy: &ServiceOutline, server: &ServiceOutline) -> bool {
-    if !is_proxy(proxy) || proxy.nodes.is_empty() || proxy.image.contains("exporter") {
-        return false;
-    }
-    let has_image = |part: &str| proxy.image.contains(part) || proxy.base_image.contains(part);
-    if let Some((_, protocol)) = POOLERS.iter().find(|(image, _)| has_image(image)) {
-        return *protocol == product.protocol && refers_to(proxy, server);
-    }
-    let names = [&server.name].into_iter().chain(&server.aliases);
-    let addresses = Vec::from_iter(names.map(|name| format!("{name}:{}", product.port)));
-    let mut words = proxy.files.values().flat_map(|text| text.split_whitespace());
-    words.any(|word| addresses.iter().any(|address| address == word.trim_end_matches(';')))
-}
-
 /// Returns the services in which the servers with these `names` elect their primary. They need not wait for those.
 pub(super) fn coordinators(names: &[String], all: &[ServiceOutline]) -> Vec<String> {
     let servers = Vec::from_iter(all.iter().filter(|it| names.contains(&it.name)).map(Described::of));
@@ -206,9 +181,12 @@ pub fn suggested_runs(all: &[ServiceOutline]) -> Vec<SuggestedRun> {
                 && !members.iter().any(|it| Described::of(it).has_any(&["jetstream", "-js"]));
             let nodes: usize = members.iter().map(|it| it.nodes.len()).sum();
             let services = if systems.len() > 1 { names.clone() } else { Vec::new() };
-            let proxies =
-                all.iter().filter(|it| members.iter().any(|server| forwards_to(product, it, server)));
-            let proxies = proxies.map(|proxy| proxy.name.clone()).collect();
+            let to_member = |proxy| {
+                members
+                    .iter()
+                    .find_map(|server| entrance(product, proxy, server).filter(|_| refers_to(proxy, server)))
+            };
+            let proxies = all.iter().filter_map(to_member).collect();
             let position = all.iter().position(|it| names.contains(&it.name));
             let rank = (stores_nothing, is_auxiliary, Reverse(nodes), position);
             ranked.push((rank, SuggestedRun { target: product.protocol, services, proxies }));

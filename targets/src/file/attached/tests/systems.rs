@@ -108,10 +108,14 @@ fn a_proxy_is_suggested_only_for_the_protocol_that_it_passes_on() {
         service("cache", "redis:7", ""),
         with_variables(shared, service("pool", "edoburu/pgbouncer", "")),
         with_variables(shared, after("db", service("web", "nginx", ""))),
-        with_file("/haproxy.cfg", "server one cache:6379 check", service("balancer", "haproxy", "")),
+        with_file(
+            "/haproxy.cfg",
+            "bind :7000\nserver one cache:6379 check",
+            service("balancer", "haproxy", ""),
+        ),
     ];
     let proxies = Vec::from_iter(suggested_runs(&services).into_iter().map(|run| run.proxies));
-    assert_eq!(proxies, [["pool"], ["balancer"]]);
+    assert_eq!(proxies, [["pool"], ["balancer:7000"]]);
 }
 
 #[test]
