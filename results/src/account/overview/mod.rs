@@ -152,7 +152,7 @@ impl Overview {
         let deployment = Deployment::of(&log);
         // The servers that Stormglass configures have timeouts that fit its faults.
         if deployment.is_some() && results.exit_code == exit_code::VALID {
-            explanation.notes.extend(servers::untested_failover(&servers, &log));
+            explanation.notes.extend(servers::untested_failover(&servers, &log, plan.fault_interval_ms));
         }
         Overview {
             judgement,

@@ -12,6 +12,8 @@ use crate::text::words::{clean, list};
 const MAX_SERVERS: usize = 1000;
 /// The number of servers whose restarts get a sentence.
 const MAX_RESTARTED: usize = 5;
+/// Sentinel and Patroni wait half as long by default.
+const LONG_INTERVAL_SECONDS: u64 = 60;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Server {
@@ -88,7 +90,11 @@ pub(super) fn changes(servers: &[Server], clock: WallClock) -> Vec<String> {
 }
 
 /// Returns a note if there were replicas and faults, but no replica ever took over.
-pub(super) fn untested_failover(servers: &[Server], log: &NemesisLog) -> Option<String> {
+pub(super) fn untested_failover(
+    servers: &[Server],
+    log: &NemesisLog,
+    interval_ms: Option<u64>,
+) -> Option<String> {
     let first = &log.primaries.iter().find(|sample| !sample.claims.is_empty())?.claims;
     let was_first = |node: &String| first.iter().any(|(primary, _)| primary == node);
     let has_replica = servers.iter().any(|server| !server.states.is_empty() && !was_first(&server.node));
@@ -98,9 +104,17 @@ pub(super) fn untested_failover(servers: &[Server], log: &NemesisLog) -> Option<
         let interrupts = attempt.class == "partition" || !matches!(Effect::of(&attempt.class), Effect::Other);
         interrupts && attempt.outcome == Outcome::Installed
     };
-    let note = "No replica was seen to become primary. If the system has a failover, test it with a longer fault: \
-                --faults partition:primaries --fault-interval 60s --time-limit 3m";
-    (has_replica && !has_changed && log.attempts.iter().any(could_cause_one)).then(|| note.to_owned())
+    if !has_replica || has_changed || !log.attempts.iter().any(could_cause_one) {
+        return None;
+    }
+    let mut note = "No replica was seen to become primary.".to_owned();
+    if interval_ms.is_none_or(|interval| interval < LONG_INTERVAL_SECONDS * 1000) {
+        note += &format!(
+            " If the system has a failover, test it with a long fault of the primary: --faults partition:primaries \
+             --fault-interval {LONG_INTERVAL_SECONDS}s --time-limit 3m"
+        );
+    }
+    Some(note)
 }
 
 impl Server {

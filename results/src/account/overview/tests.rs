@@ -206,7 +206,7 @@ fn a_failover_is_untested_if_faults_leave_the_primary_in_place() {
         events.push(mark("primaries", json!({})));
         events.push(mark("primaries", json!({later_primary: null})));
         let log = NemesisLog::of(&History::new(events).unwrap());
-        servers::untested_failover(&servers::all(&log, WallClock::default()), &log).is_some()
+        servers::untested_failover(&servers::all(&log, WallClock::default()), &log, None).is_some()
     };
     assert!(is_untested("partition", "n1") && is_untested("kill", "n1"));
     assert!(!is_untested("partition", "n2") && !is_untested("clock", "n1"));
