@@ -71,7 +71,8 @@ pub struct ReportedServer {
     pub version: Option<String>,
     /// Those of the `SETTINGS` that it has.
     pub settings: BTreeMap<String, String>,
-    /// The command of a client in the container that can write any key, if it needs no secret among its words.
+    /// The command of a client in the container that can write any key. It lacks a password that only the server's
+    /// command has.
     pub client: Vec<String>,
 }
 

@@ -244,6 +244,27 @@ networks: { default: { ipam: { config: [{ subnet: 172.29.7.0/24 }] } } }
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn the_plain_steps_keep_the_variables_the_user_and_the_password_of_a_project() {
+    let Some(engine) = Engine::start() else { return };
+    engine.output("mkdir", "-m 777 deploy data");
+    let project = "
+services:
+  cache:
+    image: redis:7
+    user: '1000:1000'
+    container_name: ${COMPOSE_PROJECT_NAME}-redis
+    command: sh -c 'getent hosts ${COMPOSE_PROJECT_NAME}-redis && touch /data/a && exec redis-server --requirepass ${PW:?}'
+    volumes: [../data:/data]
+";
+    engine.dir.file("deploy/compose.yaml", project);
+    engine.dir.file(".env", "COMPOSE_FILE=deploy/compose.yaml\nPW=made-up-password-3");
+    let finding = Finding::of(&engine, engine.dir.path(), "redis --compose . -t 3s", on_cache("kill"), 100);
+    assert_eq!(files_with(&engine.dir.out(), "made-up-password-3"), "");
+    finding.assert_steps_read(&engine, "1", "0");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_project_that_reaches_beyond_itself_gets_no_plain_steps() {
     let Some(engine) = Engine::start() else { return };
     engine.dir.file("compose.yaml", "services: { cache: { image: 'redis:7', uts: host } }");

@@ -161,7 +161,7 @@ fn old_data_accuses_no_correct_system() {
     engine.dir.file("suite.toml", case);
     let hunt = "hunt register.toml --rate 50 -t 3s -f pause --first --no-shrink --jobs 1 --budget 30s";
     for command in ["check runs/latest", "suite suite.toml", hunt] {
-        assert_has(&engine.execute(command).with_code(2).stdout, "the copy started with your data");
+        assert_has(&engine.execute(command).with_code(2).stdout, "copy started with your data");
     }
 }
 

@@ -110,7 +110,7 @@ fn two_unrelated_servers_are_offered_one_by_one() {
 #[ignore = "slow: run by ci/nightly"]
 fn the_projects_that_assume_more_of_their_platform_are_valid() {
     let Some(engine) = engine_with("platforms") else { return };
-    engine.load("python=python:3.11 postgres-18=postgres:18 mongo=mongo:8");
+    engine.load("python=python:3.11 postgresql-18=postgres:18 mongo=mongo:8");
     let login = "{ MONGO_INITDB_ROOT_USERNAME: root, MONGO_INITDB_ROOT_PASSWORD: example }";
     engine.dir.file("login.yaml", &format!("services: {{ db: {{ environment: {login} }} }}"));
     for args in [

@@ -51,7 +51,7 @@ async fn ask_server(
         if let Some(arguments) = usual.settings {
             answer.extend(ask(arguments).await);
         }
-        let writes_any_key = variable.is_none() && field(&answer, "cluster_enabled") != Some("1");
+        let writes_any_key = field(&answer, "cluster_enabled") != Some("1");
         return Some(server(usual, &answer, if writes_any_key { client } else { Vec::new() }));
     }
     None

@@ -124,4 +124,15 @@ impl UsualClient {
             flag_value(server, "--requirepass").filter(|it| self.is_redis() && !it.starts_with('$'))?;
         Some(format!("REDISCLI_AUTH={password}"))
     }
+
+    /// Returns the name of that variable, and a shell command that prints its value from the command of a Docker
+    /// container. `server` may be masked.
+    pub fn password_lookup(&self, server: &[String], container: &str) -> Option<(&'static str, String)> {
+        flag_value(server, "--requirepass").filter(|_| self.is_redis())?;
+        let arguments = format!(r#"docker inspect -f '{{{{join .Args " "}}}}' {container}"#);
+        Some((
+            "REDISCLI_AUTH",
+            format!(r#"{arguments} | sed -nE "s/.*--requirepass +[\"']?([^ \"']*).*/\1/p""#),
+        ))
+    }
 }

@@ -53,12 +53,15 @@ impl Access {
         let call = |arguments: &[&str]| {
             format!("client {}", Vec::from_iter(arguments.iter().map(|it| quote(it))).join(" "))
         };
+        let name = name(container)?;
+        let exec = match (place, usual.password_lookup(&container.command, &name)) {
+            (Place::Compose { .. }, Some((variable, lookup))) => {
+                format!("{variable}=$({lookup}) docker exec -e {variable} {name}")
+            }
+            _ => place.exec(container)?,
+        };
         Some(Access {
-            definition: format!(
-                "client() {{ {} {} \"$@\"; }}",
-                place.exec(container)?,
-                shell_words(&server.client)
-            ),
+            definition: format!("client() {{ {exec} {} \"$@\"; }}", shell_words(&server.client)),
             await_server: Some(format!("retry {}", call(usual.ping))),
             write: call(usual.write),
             read: call(usual.read),
@@ -82,7 +85,7 @@ impl Access {
         let address = format!("$(docker inspect -f {ADDRESSES} {container} | head -n 1):{port}");
         Some(Access {
             definition: format!(
-                "request() {{\n  url=\"http://{address}$1\"\n  shift\n  curl -fsg --noproxy '*' --max-time 10 \"$@\" \"$url\" && echo\n}}"
+                "request() {{\n  url=\"http://{address}$1\"\n  shift\n  curl -fsSg --noproxy '*' --max-time 10 \"$@\" \"$url\" && echo\n}}"
             ),
             await_server: None,
             // Its answer could be taken for that of a read.

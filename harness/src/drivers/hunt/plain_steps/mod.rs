@@ -98,7 +98,8 @@ pub(super) fn write(
             "{} A loss that needs a write just before the fault, or a second fault, may take several attempts.",
             access.reading
         ),
-        None => "Send your own requests before and after the fault.".to_owned(),
+        None => "Run the commands one by one, and send your own requests before and after the fault, such as from \
+                 inside a container.".to_owned(),
     };
     place.write_files(folder)?;
     let block = fenced("sh", &visible_lines(&script.lines().join("\n")));

@@ -15,8 +15,7 @@ use crate::engine::backend::Backend;
 use crate::engine::flags::shell::{quote, shell_words};
 
 pub(super) const OVERRIDE_FILE: &str = "second-instance.yaml";
-/// The name of the second instance, with which the names of its containers and networks begin.
-const PROJECT: &str = "stormglass-steps";
+const PROJECT: &str = SecondInstance::NAME;
 /// No command works until the reader has set it.
 const NAMESPACE: &str = r#""${STEPS_NAMESPACE:?set it to a namespace whose data may be lost}""#;
 
@@ -28,7 +27,7 @@ pub(super) enum Place {
 /// Why there are no steps. It completes "because …".
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NoPlace {
-    #[error("the containers are not from one Compose project, of which they could start a second instance")]
+    #[error("the containers are not from one Compose project, or were started with --env-file")]
     NoProject,
     #[error("the files of the project cannot be read")]
     Unreadable,
@@ -77,7 +76,8 @@ impl Place {
         match self {
             Place::Compose { instance, .. } => {
                 let mut text = format!(
-                    "Run these commands in the folder of this file. They start a second instance of the project, \
+                    "Run these commands in the folder of this file, with any variables that you export for Compose. \
+                     They start a second instance of the project, \
                      named `{PROJECT}`, and remove it again. `{OVERRIDE_FILE}` gives it empty volumes, copies of the \
                      directories that it can write to, networks of its own and no ports, so your own instance and its \
                      data stay untouched. That file needs Compose 2.24.4 or later. It has the mounts as they were \
@@ -99,8 +99,10 @@ impl Place {
     pub(super) fn definitions(&self) -> Vec<String> {
         vec![match self {
             Place::Compose { instance, .. } => {
-                let own =
-                    instance.files.iter().map(|file| format!("-f {} ", quote(&file.display().to_string())));
+                let flag =
+                    |name: &str, file: &Path| format!("{name} {} ", quote(&file.display().to_string()));
+                let env_files = instance.env_files.iter().map(|file| flag("--env-file", file));
+                let own = env_files.chain(instance.files.iter().map(|file| flag("-f", file)));
                 format!(
                     "second() {{ docker compose -p {PROJECT} {}-f {OVERRIDE_FILE} \"$@\"; }}",
                     String::from_iter(own)

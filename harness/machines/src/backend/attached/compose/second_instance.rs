@@ -25,6 +25,8 @@ const COPIED_FIELDS: [&str; 5] = ["network_mode", "networks", "depends_on", "lin
 pub struct SecondInstance {
     /// The project's own files, as full paths.
     pub files: Vec<PathBuf>,
+    /// The `.env` files, if Compose would not find them all beside those.
+    pub env_files: Vec<PathBuf>,
     /// The text of the file that follows them.
     pub override_file: String,
     /// The shell commands that copy the writable bind mounts. The file needs their variable.
@@ -61,6 +63,9 @@ pub enum Inseparable {
 }
 
 impl SecondInstance {
+    /// Its project name, with which the names of its containers and networks begin.
+    pub const NAME: &str = "stormglass-steps";
+
     /// Returns what a container of this service loses when it is disconnected.
     pub fn memberships(&self, service: &str) -> Vec<Membership> {
         let membership = |(network, settings): (&String, &Json)| {
@@ -91,18 +96,41 @@ impl Project {
         let owner = Owner::default();
         let sieve = self.sieve();
         let mut copy = self.private_copy(options, &owner);
+        self.add_renamed_aliases(&mut copy);
         copies::replace_data_by_volumes(&mut copy, &sieve)?;
         let files = Files::redirect(&mut copy, Path::new(copies::ROOT), &[], &owner);
         let preparation = copies::commands(&files, &sieve)?;
         let absolute = |file: &PathBuf| std::path::absolute(file).unwrap_or_else(|_| file.clone());
         Ok(SecondInstance {
             files: self.location.files().iter().map(absolute).collect(),
+            env_files: self.env_files().iter().map(absolute).collect(),
             override_file: self.override_file(&copy, options),
             removal: (!preparation.is_empty()).then(copies::removal),
             preparation,
             has_fixed_subnets: self.has_fixed_subnets(),
             services: copy["services"].take(),
         })
+    }
+
+    fn env_files(&self) -> Vec<PathBuf> {
+        let dirs = self.location.settings_dirs();
+        if dirs.len() == 1 {
+            return Vec::new();
+        }
+        dirs.iter().map(|dir| dir.join(".env")).filter(|file| file.is_file()).collect()
+    }
+
+    /// A host name that a setting builds from `COMPOSE_PROJECT_NAME` changes with the name of the project.
+    fn add_renamed_aliases(&self, copy: &mut Json) {
+        let services = copy["services"].as_object_mut().into_iter().flat_map(|all| all.values_mut());
+        let networks = services.filter_map(|service| service.get_mut("networks")?.as_object_mut()).flatten();
+        for aliases in networks.filter_map(|(_, settings)| settings.get_mut("aliases")?.as_array_mut()) {
+            let with_name = aliases.iter().map(text).filter(|alias| alias.contains(self.name()));
+            let renamed = Vec::from_iter(
+                with_name.map(|alias| json!(alias.replacen(self.name(), SecondInstance::NAME, 1))),
+            );
+            aliases.extend(renamed);
+        }
     }
 
     /// Whole lists are replaced, so a mount or a network that the project gains later is not shared either.

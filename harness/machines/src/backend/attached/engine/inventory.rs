@@ -16,6 +16,7 @@ use crate::host_info;
 
 const COMPOSE_VERSION: &str = "com.docker.compose.version";
 const COMPOSE_FILES: &str = "com.docker.compose.project.config_files";
+const ENV_FILES: &str = "com.docker.compose.project.environment_file";
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 
 impl Engine {
@@ -32,10 +33,13 @@ impl Engine {
         digest.unwrap_or(id)
     }
 
-    /// The copy of a project was made from no file.
+    /// The copy of a project was made from no file. With `--env-file`, the files alone describe another project.
     fn files(&self, labels: &HashMap<String, String>) -> Vec<PathBuf> {
         let files = labels.get(COMPOSE_FILES).filter(|_| self.ownership == Ownership::Others);
-        files.into_iter().flat_map(|files| files.split(',')).map(PathBuf::from).collect()
+        let files = Vec::from_iter(files.into_iter().flat_map(|files| files.split(',')).map(PathBuf::from));
+        let usual = files.first().map(|file| file.with_file_name(".env"));
+        let named = labels.get(ENV_FILES).filter(|named| !named.is_empty()).map(PathBuf::from);
+        if named.is_none() || named == usual { files } else { Vec::new() }
     }
 }
 

@@ -66,7 +66,10 @@ pub(super) fn replace_data_by_volumes(project: &mut Json, sieve: &Sieve) -> Resu
     let binds = Vec::from_iter(mounts(project).map(|(_, mount)| mount).filter(|mount| is_copyable(mount)));
     let all = BTreeSet::from_iter(binds.iter().map(|mount| source_of(mount)));
     let written = BTreeSet::from_iter(binds.iter().filter(|it| is_written(it)).map(|it| source_of(it)));
-    for (number, source) in written.iter().enumerate() {
+    // A volume has the owner that the image has at its place, and another `user` could not write to it.
+    let of_users = mounts(project).filter(|(service, _)| !project["services"][service]["user"].is_null());
+    let of_users = BTreeSet::from_iter(of_users.map(|(_, mount)| source_of(mount)));
+    for (number, source) in written.difference(&of_users).enumerate() {
         let is_nested =
             |other: &PathBuf| other != source && (other.starts_with(source) || source.starts_with(other));
         if source.is_file() || all.iter().any(is_nested) {
