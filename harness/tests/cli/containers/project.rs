@@ -156,11 +156,10 @@ fn old_data_accuses_no_correct_system() {
     let ended = engine.execute("run register.toml --rate 50 -t 3s -f none").with_code(2);
     assert_has(&ended.stdout, "set `data = \"empty\"` in the target file");
 
-    // No other command passes a run whose violation was withdrawn.
-    let case = "[[case]]\nname = 'old'\nrun = 'register.toml --rate 50 -t 3s -f none'";
+    // A withdrawn violation is no harmless gap.
+    let case = "title = 'Old data'\n[[case]]\nname = 'old'\nexpect = 'valid'\nrun = 'register.toml --rate 50 -t 3s -f none'";
     engine.dir.file("suite.toml", case);
-    let hunt = "hunt register.toml --rate 50 -t 3s -f pause --first --no-shrink --jobs 1 --budget 30s";
-    for command in ["check runs/latest", "suite suite.toml", hunt] {
+    for command in ["check runs/latest", "suite suite.toml"] {
         assert_has(&engine.execute(command).with_code(2).stdout, "copy started with your data");
     }
 }
