@@ -9,6 +9,7 @@
 
 mod edge_cases;
 mod mismatches;
+mod older_keys;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -26,6 +27,7 @@ use crate::common::{number, switch};
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, from_fn_while};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 use edge_cases::EdgeCases;
+use older_keys::OlderKeys;
 
 /// The parameters of the `register` workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +54,8 @@ pub struct RegisterOptions {
     /// this.
     pub stale_cas_one_in: u32,
     /// The number of recently retired keys that the final phase reads, in addition to the active ones. A
-    /// write lost in a crash is only detected if its key is read again.
+    /// write lost in a crash is only detected if its key is read again. Unless this is zero, the phase also
+    /// reads a few older keys, from all parts of the run.
     pub retired_keys_read: usize,
     /// A thread abandons its final reads after this many consecutive failures.
     pub final_read_tries: u32,
@@ -176,7 +179,7 @@ impl Workload for Register {
         Box::new(generator)
     }
 
-    /// One client per node reads each recent key once.
+    /// One client per node reads each recent key, and a sample of the older ones.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let last_keys = Arc::clone(&self.last_keys);
         let tries = self.options.final_read_tries;
@@ -216,18 +219,19 @@ impl Workload for Register {
     }
 }
 
-/// The most recent keys of the main phase. It is updated once per key, not per operation.
+/// The keys that the final phase reads. It is updated once per key, not per operation.
 #[derive(Debug, Default)]
 struct LastKeys {
     /// The retired keys, oldest first.
     retired: VecDeque<Value>,
+    older: OlderKeys,
     active: Vec<Value>,
 }
 
 impl LastKeys {
     /// Returns the active keys first, since they matter most if time runs out.
     fn all(&self) -> VecDeque<Value> {
-        self.active.iter().chain(self.retired.iter().rev()).cloned().collect()
+        self.active.iter().chain(self.retired.iter().rev()).chain(self.older.sample()).cloned().collect()
     }
 }
 
@@ -329,8 +333,11 @@ impl RegisterGenerator {
         last.active[index] = key.name.clone();
         let retired = std::mem::replace(&mut self.keys[index], key);
         last.retired.push_back(retired.name);
-        if last.retired.len() > self.options.retired_keys_read {
-            last.retired.pop_front();
+        if last.retired.len() > self.options.retired_keys_read
+            && let Some(oldest) = last.retired.pop_front()
+            && self.options.retired_keys_read > 0
+        {
+            last.older.offer(oldest);
         }
     }
 

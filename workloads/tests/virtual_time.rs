@@ -245,7 +245,7 @@ fn register_key_count_scales_with_concurrency() {
 }
 
 #[test]
-fn register_reads_recent_keys_on_every_node_at_the_end() {
+fn register_reads_recent_and_old_keys_on_every_node_at_the_end() {
     let trace = run_one_minute(&Register::default(), &MemoryKv::new());
     let (main, last) = split(&trace, 60);
     let used: Vec<&str> = main.iter().filter(|event| event.is_invoke()).map(|event| key_of(event)).collect();
@@ -255,8 +255,12 @@ fn register_reads_recent_keys_on_every_node_at_the_end() {
         let thread = event.process.number().unwrap() % OPTIONS.concurrency;
         assert!(reads.entry(key_of(event)).or_default().insert(thread), "{event:?} reads again");
     }
-    // Two active keys and the 50 most recently retired.
-    assert_eq!(reads.len(), 52);
+    // Two active keys, the 50 most recently retired, and at most 16 older ones.
+    assert!((53..=68).contains(&reads.len()), "{}", reads.len());
+    assert!(reads.contains_key("r0") || reads.contains_key("r1"), "an early loss of all data would pass");
+    for part in used.chunks(used.len().div_ceil(5)) {
+        assert!(part.iter().any(|key| reads.contains_key(key)));
+    }
     for used_last in &used[used.len() - 100..] {
         assert!(reads.contains_key(used_last), "{used_last} is not read at the end");
     }
