@@ -26,13 +26,15 @@ fn has_api_version(path: &Path) -> bool {
     lines.any(|line| line.trim_start_matches('\u{feff}').starts_with("apiVersion:"))
 }
 
-/// Returns the message for such a path. A crash and a pause suit any number of pods.
+/// Returns the message for such a path. A crash of the primary suits any number of pods, and spares the helpers
+/// of a release.
 pub(super) fn explain(name: &str) -> String {
     format!(
         "`{name}` is for Kubernetes, where Stormglass tests pods that already run. Install it in a namespace whose data \
          may be lost, and then run:\n\n  \
          stormglass run TARGET --pods SELECTOR --context CONTEXT \\\n    \
-         --namespace NAMESPACE --agent-image IMAGE --faults crash,pause\n\n\
+         --namespace NAMESPACE --agent-image IMAGE \\\n    \
+         --workload set --faults crash:primaries\n\n\
          TARGET is a server such as `redis` or `postgres`, or your target file. For a Helm release, SELECTOR is usually \
          `app.kubernetes.io/instance=RELEASE`. See docs/containers/pods.md for IMAGE."
     )
