@@ -198,14 +198,20 @@ fn an_error_is_counted_only_for_its_own_container_and_its_own_operations() {
 #[test]
 fn a_failover_is_untested_if_faults_leave_the_primary_in_place() {
     let is_untested = |class: &str, later_primary: &str| {
-        let fault = json!({"time": 0, "process": "nemesis", "type": "info", "f": class, "outcome": "installed",
-                           "value": {"id": 0, "action": "install"}});
-        let mut events = simulate(20_000, |_, _, _| (0, None));
-        events.push(mark("primaries", json!({"n1": null})));
-        events.push(serde_json::from_value(fault).unwrap());
-        events.push(mark("primaries", json!({})));
-        events.push(mark("primaries", json!({later_primary: null})));
-        let log = NemesisLog::of(&History::new(events).unwrap());
+        let event =
+            |f: &str, value| json!({"time": 0, "process": "nemesis", "type": "info", "f": f, "value": value});
+        let mut fault = event(class, json!({"id": 0, "action": "install"}));
+        fault["outcome"] = json!("installed");
+        let events = [
+            event("phase", json!({"phase": "load"})),
+            event("server", json!({"node": "n2", "product": "Redis"})),
+            event("primaries", json!({"n1": null})),
+            fault,
+            event("primaries", json!({})),
+            event("primaries", json!({later_primary: null})),
+        ];
+        let log =
+            NemesisLog::of(&crate::testing::history(&events.map(|event| format!("{event}\n")).concat()));
         servers::untested_failover(&servers::all(&log, WallClock::default()), &log, None).is_some()
     };
     assert!(is_untested("partition", "n1") && is_untested("kill", "n1"));

@@ -2,22 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
+use super::clients::client_of;
 use super::logins::{Options, options};
 use super::servers::{Attempt, Listener};
 use super::{AttachedTarget, Found};
 use crate::adapter::Adapter;
 use crate::adapter::attachment::Unready;
 use crate::adapter::formation::Formation;
-use crate::clients::protocol::Protocol;
 use crate::clients::standing::{Part, Rebuff, Standing};
 use crate::file::FileTarget;
-use crate::file::client::Transport;
 use crate::types::{NodeAddress, TargetOptions};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -58,14 +56,6 @@ fn configure(target: &FileTarget, cluster: &[NodeAddress], options: &TargetOptio
         rendered.map_err(|error| Unready::Never(error.reason))?;
     }
     Ok(())
-}
-
-/// Returns the client and the address of a node, if its protocol is built in.
-pub(super) fn client_of(target: &FileTarget, node: &NodeAddress) -> Option<(Arc<dyn Protocol>, String)> {
-    target.definition.client.driver()?;
-    let started = target.last_start(&node.name).ok()?;
-    let Transport::Store(protocol) = &started.transport else { return None };
-    Some((Arc::clone(protocol), started.address.clone()))
 }
 
 async fn ask(target: &FileTarget, node: &NodeAddress) -> Answer {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 
 use workloads::internal::{Field, FileError};
 
@@ -10,13 +10,15 @@ use super::products::Product;
 use super::tls;
 use crate::clients::driver::{ANY_OR_PRIMARY, POOLED, RUN_NAME, TLS_FIELDS};
 use crate::clients::mysql;
+use crate::clients::protocol::Protocol;
 use crate::file::changed_settings::ChangedSettings;
-use crate::file::client::ClientDefinition;
+use crate::file::client::{ClientDefinition, Transport};
 use crate::file::cluster::ClusterDefinition;
 use crate::file::definition::{ComposeFields, Containers, Definition, Servers, sizes};
 use crate::file::node::NodeDefinition;
 use crate::file::option::OptionDefinition;
 use crate::file::{BUILT_IN, FileTarget};
+use crate::types::NodeAddress;
 
 const COMPOSE: &str = "compose";
 const SERVICE: &str = "service";
@@ -247,4 +249,12 @@ fn drop_servers(definition: &mut Definition) {
         // Any container may be a pooler.
         definition.client.replace_field(POOLED, "true".to_owned());
     }
+}
+
+/// Returns the client and the address of a node, if its protocol is built in.
+pub(super) fn client_of(target: &FileTarget, node: &NodeAddress) -> Option<(Arc<dyn Protocol>, String)> {
+    target.definition.client.driver()?;
+    let started = target.last_start(&node.name).ok()?;
+    let Transport::Store(protocol) = &started.transport else { return None };
+    Some((Arc::clone(protocol), started.address.clone()))
 }

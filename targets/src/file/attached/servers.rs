@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::answering::client_of;
+use super::clients::client_of;
 use super::logins::{self, Options};
 use super::products::{Ports, Product};
 use super::secrets::Collector;
