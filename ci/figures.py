@@ -122,7 +122,8 @@ def hunted(program: str, guard: Json) -> Iterator[str]:
 
 
 def unseen(program: str, guard: Json) -> Iterator[str]:
-    outcomes = measure.measure(program, guard["programs"], guard["cpu_seconds"], guard["seed"])
+    targets = measure.find_targets(guard["programs"])
+    outcomes = measure.measure(program, targets, guard["cpu_seconds"], guard["seed"])
     mistakes = measure.mistakes(outcomes)
     yield from check_total(guard, len(mistakes))
     for control in measure.false_alarms(outcomes):

@@ -11,6 +11,7 @@ import argparse
 import contextlib
 import json
 import os
+import re
 import signal
 import statistics
 import subprocess
@@ -18,6 +19,7 @@ import sys
 import tempfile
 import time
 import tomllib
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,6 +31,7 @@ POLL_SECONDS = 0.05
 BUDGET_FACTOR = 10
 #: Besides anomalies, these kinds of finding show that a program is unsafe. An outage does not.
 UNSAFE = ("broken-invariant", "server-crash")
+VARY_LINE = re.compile(r"^vary *=.*\} *$", re.MULTILINE)
 
 
 @dataclass
@@ -71,15 +74,39 @@ def hunt(stormglass: str, target: Path, mistake: str, limit: int, seed: int) -> 
     return Outcome(target.parent.name, mistake, used, [it["fingerprint"] for it in findings], is_unsafe)
 
 
-def measure(stormglass: str, programs: str, limit: int, seed: int, jobs: int = 1) -> list[Outcome]:
+def find_targets(places: list[str]) -> list[Path]:
+    """A place is a set of families, such as `held-out`, or one family, such as `held-out/zab`."""
+    targets = []
+    for place in places:
+        folder = HERE / place
+        found = [*folder.glob("target.toml"), *folder.glob("*/target.toml")]
+        if not found:
+            sys.exit(f"{folder} has no target.toml; name `development`, `held-out` or a family such as `held-out/zab`")
+        targets += sorted(found)
+    return targets
+
+
+@contextlib.contextmanager
+def without_vary(target: Path) -> Iterator[Path]:
+    """Yields a temporary copy. It is beside the original, because the program runs in its target file's folder."""
+    text = VARY_LINE.sub("", target.read_text())
+    if "vary" in tomllib.loads(text).get("hunt", {}):
+        sys.exit(f"cannot remove `vary` from {target}; write it on one line as `vary = {{ ... }}`")
+    with tempfile.NamedTemporaryFile("w", dir=target.parent, prefix="without-vary-", suffix=".toml") as copy:
+        copy.write(text)
+        copy.flush()
+        yield Path(copy.name)
+
+
+def measure(stormglass: str, targets: list[Path], limit: int, seed: int, jobs: int = 1) -> list[Outcome]:
     cases = []
-    for target in sorted((HERE / programs).glob("*/target.toml")):
+    for target in targets:
         cases += [(target, mistake) for mistake in tomllib.loads(target.read_text())["options"]["mistake"]["values"]]
     outcomes = []
     with ThreadPoolExecutor(jobs) as pool:
         for it in pool.map(lambda case: hunt(stormglass, case[0], case[1], limit, seed), cases):
             found = "; ".join(it.findings) or "nothing"
-            print(f"{it.program:12} {it.mistake:36} {it.cpu_seconds:5.1f} s  {found:.100}", flush=True)
+            print(f"{it.program:13} {it.mistake:36} {it.cpu_seconds:5.1f} s  {found:.100}", flush=True)
             outcomes.append(it)
     return outcomes
 
@@ -92,15 +119,28 @@ def mistakes(outcomes: list[Outcome]) -> list[Outcome]:
     return [it for it in outcomes if it.mistake != CORRECT]
 
 
+def print_families(outcomes: list[Outcome]) -> None:
+    for family in dict.fromkeys(it.program for it in outcomes):
+        hunted = [it for it in mistakes(outcomes) if it.program == family]
+        found = sum(it.is_unsafe for it in hunted)
+        print(f"{family}: found {found} of {len(hunted)}")
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="ci/mistakes/measure.py", description=__doc__)
     parser.add_argument("stormglass", metavar="STORMGLASS")
-    parser.add_argument("programs", choices=["development", "held-out"])
+    parser.add_argument("programs", nargs="+", metavar="PROGRAMS", help="`development`, `held-out` or `SET/FAMILY`")
     parser.add_argument("seed", type=int, metavar="SEED")
     parser.add_argument("--seconds", type=int, default=40, help="the CPU time for each hunt")
     parser.add_argument("--jobs", type=int, default=1, help="the number of hunts at once")
+    parser.add_argument("--without-vary", action="store_true", help="hunt a copy of each target file without `vary`")
     options = parser.parse_args()
-    outcomes = measure(options.stormglass, options.programs, options.seconds, options.seed, options.jobs)
+    targets = find_targets(options.programs)
+    with contextlib.ExitStack() as copies:
+        if options.without_vary:
+            targets = [copies.enter_context(without_vary(target)) for target in targets]
+        outcomes = measure(options.stormglass, targets, options.seconds, options.seed, options.jobs)
+    print_families(outcomes)
     times = [it.cpu_seconds for it in mistakes(outcomes) if it.is_unsafe]
     print(f"found {len(times)} of {len(mistakes(outcomes))}; median {statistics.median(times or [0]):.1f} CPU s")
     print(f"{len(false_alarms(outcomes))} controls have a finding")

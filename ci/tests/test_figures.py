@@ -155,7 +155,7 @@ class Hunts(Judging):
 
 class Unseen(Judging):
     def problems(self, *outcomes):
-        guard = {"programs": "development", "cpu_seconds": 1, "seed": 1, "total": 2, "floor": 1}
+        guard = {"programs": ["development"], "cpu_seconds": 1, "seed": 1, "total": 2, "floor": 1}
         measured = [figures.measure.Outcome("raft", mistake, 1.0, *rest) for mistake, *rest in outcomes]
         with mock.patch.object(figures.measure, "measure", return_value=measured):
             return list(figures.unseen("stormglass", guard))
