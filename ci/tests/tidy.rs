@@ -16,7 +16,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("checkers", &[]),
     ("durations", &[]),
     ("serving", &["durations"]),
-    ("network", &[]),
+    ("calls", &[]),
+    ("network", &["calls"]),
     ("disk", &[]),
     ("clock", &[]),
     ("raft-kv", &["serving"]),
@@ -29,6 +30,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "targets",
         &[
+            "calls",
             "checkers",
             "durations",
             "workloads",
@@ -39,7 +41,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "textbook",
         ],
     ),
-    ("machines", &["checkers", "workloads", "results", "targets", "network", "disk", "clock"]),
+    ("machines", &["checkers", "workloads", "results", "targets", "network", "calls", "disk", "clock"]),
     (
         "harness",
         &[
@@ -53,6 +55,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "primary-backup",
             "serving",
             "network",
+            "calls",
             "disk",
             "clock",
             "machines",

@@ -48,6 +48,7 @@ pub use crate::record::limits::Limit;
 pub use crate::record::longer_wait::{Awaited, LongerWaitEvent};
 pub use crate::record::mentions::with_clients;
 pub use crate::record::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
+pub use crate::record::nemesis::network_call::{CaughtCall, NETWORK_CALL};
 pub use crate::record::old_data::OldDataEvent;
 pub use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
 pub use crate::record::server_events::ReachEvent;

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use calls::{Ends, Watch};
+
 use super::address;
 use super::bridge::Bridge;
 use super::conditions::Conditions;
@@ -99,6 +101,13 @@ impl Fabric {
             }
             Self::Bridge(_) => held.is_empty(),
         }
+    }
+
+    /// Returns `false` if calls cannot be watched.
+    pub(super) fn watch_calls(&self, watch: Watch, watched: BTreeMap<(usize, usize), Ends>) -> bool {
+        let Self::Switch { links, .. } = self else { return false };
+        links.watched.begin(watch, watched);
+        true
     }
 
     /// Lets `change` act on the connection faults. Returns `None` if they are unsupported.

@@ -78,6 +78,8 @@ pub use switch::{LinkCounts, PortBackend, PortError, Traffic};
 #[doc(hidden)]
 pub use evidence::HoldEvidence;
 #[doc(hidden)]
+pub use netlink::host_calls::HostCalls;
+#[doc(hidden)]
 pub use switch::connections::{ConnectionCounts, ConnectionEffect, ConnectionFault};
 
 #[doc(hidden)]

@@ -287,6 +287,13 @@ impl Network {
         self.fabric.with_connections(|faults| faults.heal(id)).unwrap_or_default()
     }
 
+    /// Shows `watch` the calls on these links, each `(caller, callee)`. Returns `false` if the network uses a kernel
+    /// bridge.
+    #[doc(hidden)]
+    pub fn watch_calls(&self, watch: calls::Watch, links: BTreeMap<(usize, usize), calls::Ends>) -> bool {
+        self.fabric.watch_calls(watch, links)
+    }
+
     /// Lets the nodes reach each other's client addresses through the switch, where faults apply. One node can then be
     /// the client of a server that listens only there.
     ///

@@ -38,8 +38,8 @@ const MAX_UNCOUNTED_LINES: u32 = 3;
 /// A small simulated case that needs more clean runs leaves the decision to the case before shrinking.
 const MAX_RUNS_OF_SMALL_CASE: u32 = 5000;
 
-const REMOVED_OPERATION: &str = "if the fix has removed the file operation that the case waits for, the case \
-    tests nothing. Run `stormglass hunt` again, which tries the new operations.";
+const REMOVED_OPERATION: &str = "if the fix has removed the file operation or the network call that the case \
+    waits for, the case tests nothing. Run `stormglass hunt` again, which tries the new ones.";
 
 type AnyError = Box<dyn std::error::Error>;
 /// The first word of the answer for a case, and its text.
@@ -268,9 +268,8 @@ fn confirm_case(
             );
             let others = sample.failures.iter().filter(|it| main.is_some_and(|main| main.kind != it.kind));
             others.take(MAX_OTHER_FAILURES).for_each(|failure| say("also", &failure.sentence));
-            let has_points = scenario
-                .plan()
-                .is_ok_and(|plan| plan.schedule.steps.iter().any(|step| step.file_point().is_some()));
+            let has_points =
+                scenario.plan().is_ok_and(|plan| plan.schedule.steps.iter().any(|step| step.has_point()));
             if main.is_none() && sample.tested.has_skipped_fault() && has_points {
                 say("next", REMOVED_OPERATION);
             }

@@ -261,6 +261,7 @@ impl Plan {
             options: &options,
             sequences: &sequences,
             has_jobs: workload.requires().contains(&Capability::Jobs),
+            has_locks: workload.operations().iter().any(|operation| operation.name() == "acquire"),
             fault_files: &args.fault_file,
             schedule: args.replayed.as_ref(),
             seed,

@@ -14,12 +14,14 @@
 //! | [`profile`] | predefined sets of faults |
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
 //! | `trigger` | the events that a step can wait for |
+//! | `call_links` | the connections on which a step waits for a network call |
 //! | [`simulated`] | how faults differ on simulated servers |
 //! | [`place`] | the roles and nodes that a fault is narrowed to |
 //! | [`runner`] | executes a schedule and records evidence |
 //!
 //! Other crates see these modules through `compat::nemesis`, which has the released paths and types.
 
+pub(crate) mod call_links;
 pub(crate) mod class;
 #[cfg(test)]
 #[allow(dead_code, reason = "the tests of `machines` use the rest")]

@@ -13,13 +13,15 @@
 //! | `selection` | resolves node selectors at injection |
 //! | `triggers` | waits for elections, restarts, log lines and traffic |
 //! | `file_points` | stops servers at a file operation |
-//! | `first_start` | does that before the load, while a server creates its files |
+//! | `call_points` | holds a network call |
+//! | `first_start` | stops a server before the load, while it creates its files |
 //! | `effect` | waits until a fault has had its effect |
 //! | `kept_data` | copies the files that a crash has left |
 //! | `partitions`, `link_faults` | active partitions and link conditions |
 //! | `connections` | the same faults on the connections of clients and between roles |
 //! | `processes`, `named_processes` | killed and paused servers, and single processes of a node |
 //! | `node_faults` | throttling, limits, clock skew and disk conditions |
+//! | `clock_offsets` | records the skew for the report |
 //! | `membership` | removes and adds cluster members |
 //! | `commands`, `drills`, `rolling` | the user's commands, the target's drills, rolling restarts |
 //! | `restarts` | restart policies, and the crashes that are left to them |
@@ -31,7 +33,9 @@
 //! | [`expected_crashes`] | which crashes a fault explains |
 //! | `outcome`, `events` | the results of injecting and healing, and their history events |
 
+mod call_points;
 mod clients;
+mod clock_offsets;
 mod commands;
 mod connections;
 mod disk_evidence;
@@ -72,11 +76,11 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use machines::nodes::links::{LinkError, Links};
-use machines::nodes::{Answer, Cluster, Task};
+use machines::nodes::{Cluster, Task};
 use network::Partition;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use results::nemesis::events::{Action, ClockOffsetsEvent, EventOutcome, NodeExcludedEvent, Payload};
+use results::nemesis::events::{Action, EventOutcome, NodeExcludedEvent, Payload};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use targets::TargetOptions;
@@ -93,14 +97,16 @@ use super::schedule::{Schedule, Step};
 use super::selector::NodeSelector;
 use super::shape::{PartitionKind, moves};
 use crate::recorder::Recorder;
-use clients::Clients;
+use call_points::CallPoints;
+pub(crate) use call_points::NETWORK_CALLS;
+use clients::{Clients, Victim};
 use commands::Commands;
 use connections::ConnectionFaults;
 use events::describe;
 pub use events::record;
-pub(crate) use events::record_event;
+pub(crate) use events::{POINT, record_event};
 use expected_crashes::{CrashScope, ExpectedCrashes};
-pub(crate) use file_points::{CALL, FILE_OPERATIONS, POINT};
+pub(crate) use file_points::{CALL, FILE_OPERATIONS};
 pub use final_healing::Unhealed;
 pub(crate) use first_start::FirstStart;
 use job_gate::JobGate;
@@ -122,9 +128,6 @@ use turns::Turns;
 /// The time before a rolling partition cuts off a new primary. It is long enough to replicate inherited
 /// entries but few new ones, which is the scenario in figure 8 of the Raft paper.
 const ROLL_AFTER: Duration = Duration::from_millis(4);
-
-/// How often clock offsets are sampled for the report.
-const CLOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
 const NO_PRIMARY: &str = "no node reports being primary";
 
@@ -148,6 +151,7 @@ pub struct FaultRunner {
     processes: Arc<Processes>,
     pub(crate) restarts: Restarts,
     pub(crate) jobs: JobGate,
+    call_points: CallPoints,
     pub(crate) parts: Arc<Parts>,
     named_processes: NamedProcesses,
     node_faults: NodeFaults,
@@ -189,6 +193,7 @@ impl FaultRunner {
             own_connections: None,
             restarts: Restarts::new(Arc::clone(&cluster), Arc::clone(&processes)),
             jobs: JobGate::default(),
+            call_points: CallPoints::default(),
             parts: Arc::default(),
             link_faults: LinkFaults::new(links, cluster.adapter().about().has_independent_servers),
             node_faults: NodeFaults::new(
@@ -351,7 +356,9 @@ impl FaultRunner {
             self.count_calls().await;
         }
         let steps = schedule.steps.into_iter().filter(|step| !step.is_at_first_start()).collect();
+        self.count_network_calls().await;
         let result = self.dispatch(steps, &stop, load.as_deref()).await;
+        self.store_network_calls().await;
         if has_disks {
             self.store_calls().await;
         }
@@ -360,29 +367,6 @@ impl FaultRunner {
             self.record_clock_offsets(&mut BTreeMap::new()).await;
         }
         result
-    }
-
-    /// Records clock offsets until the future is dropped.
-    async fn watch_clocks(&self) {
-        let mut last = BTreeMap::new();
-        loop {
-            self.record_clock_offsets(&mut last).await;
-            tokio::time::sleep(CLOCK_SAMPLE_INTERVAL).await;
-        }
-    }
-
-    /// Records the clock offsets if they differ from `last`.
-    async fn record_clock_offsets(&self, last: &mut BTreeMap<String, f64>) {
-        let mut offsets = BTreeMap::new();
-        for name in self.cluster.names() {
-            if let Ok(Answer::Done(seen)) = self.cluster.perform(name, Task::ClockOffset).await {
-                offsets.extend(seen["offset_ms"].as_f64().map(|offset| (name.clone(), offset)));
-            }
-        }
-        if offsets != *last {
-            record_event(&self.recorder, &ClockOffsetsEvent { offset_ms: offsets.clone() });
-            *last = offsets;
-        }
     }
 
     /// Keeps a fault active until `end`, driving crash loops and moving partitions. `again` counts
@@ -527,8 +511,8 @@ impl FaultRunner {
             Mechanism::Process(process) => {
                 self.named_processes.begin(step, process, self.members.absent()).await
             }
-            Mechanism::PauseClient(client) => self.clients.pause(id, client).await,
-            Mechanism::KillClient(client) => self.clients.kill(client).await,
+            Mechanism::PauseClient(client) => self.clients.pause(id, Victim::Drawn(client)).await,
+            Mechanism::KillClient(client) => self.clients.kill(Victim::Drawn(client)).await,
         }
     }
 

@@ -10,12 +10,14 @@ pub(crate) mod read;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use calls::CallPoint;
 use disk::internal::{FilePoint, Since};
 use serde::{Deserialize, Serialize};
 
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::kinds::membership::Change;
+use super::kinds::network::{LATE, RESET};
 use super::place::{Place, Request};
 use super::trigger::Trigger;
 
@@ -49,13 +51,13 @@ pub(crate) struct Step {
     /// The duration of the fault.
     pub(crate) for_ms: u64,
     /// An event to wait for, starting at `at_ms`. The step is skipped if the event does not occur within
-    /// `for_ms`. A file operation has `within_ms` instead, and its fault then lasts for the whole of `for_ms`.
+    /// `for_ms`. A point has `within_ms` instead, and its fault then lasts for the whole of `for_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) after: Option<Trigger>,
     /// The time from the trigger to the injection.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) delay_ms: u64,
-    /// How long to wait for a file operation; by default, as long as the load lasts.
+    /// How long to wait for a file operation or a network call; by default, as long as the load lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) within_ms: Option<u64>,
     /// How long to wait for the effect of the fault, after which it lasts for `for_ms`.
@@ -64,6 +66,12 @@ pub(crate) struct Step {
     /// Whether the step is dropped if it has not begun at the time limit. Otherwise the load waits for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) optional: bool,
+    /// Whether the step waits until every client and worker has worked since the last fault, as a drawn one does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_recovery: bool,
+    /// If it is not 0, the clients send nothing during the fault, and for this long before and after it.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) idle_ms: u64,
     /// Whether to copy the data of the stopped servers, as the fault has left it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) keep_data: bool,
@@ -90,6 +98,8 @@ impl Step {
             within_ms: None,
             effect_within_ms: None,
             optional: false,
+            awaits_recovery: false,
+            idle_ms: 0,
             keep_data: false,
             among: None,
             fault,
@@ -123,6 +133,22 @@ impl Step {
     /// Returns the file operation that the step waits for.
     pub(crate) fn file_point(&self) -> Option<&FilePoint> {
         if let Some(Trigger::File(point)) = &self.after { Some(point) } else { None }
+    }
+
+    /// Returns the network call that the step waits for.
+    pub(crate) fn call_point(&self) -> Option<&CallPoint> {
+        if let Some(Trigger::Call(point)) = &self.after { Some(point) } else { None }
+    }
+
+    /// Returns whether the step waits for a file operation or a network call.
+    pub(crate) fn has_point(&self) -> bool {
+        matches!(self.after, Some(Trigger::File(_) | Trigger::Call(_)))
+    }
+
+    /// Returns whether the fault affects only the connection of the call that the step waits for.
+    pub(crate) fn acts_on_one_call(&self) -> bool {
+        let suits = matches!(&self.fault, Fault::Network { kind, .. } if kind == RESET || kind == LATE);
+        suits && self.call_point().is_some()
     }
 
     /// Returns the seed for the choices made while the step runs, which a replay repeats.
@@ -176,6 +202,10 @@ impl Schedule {
     /// Returns whether the nodes' data must be on simulated disks.
     pub(crate) fn needs_disks(&self) -> bool {
         self.steps.iter().any(|step| step.fault.class() == FaultClass::Disk || step.file_point().is_some())
+    }
+
+    pub(crate) fn watches_calls(&self) -> bool {
+        self.steps.iter().any(|step| step.call_point().is_some())
     }
 
     /// Returns the distinct classes of the standard faults, sorted.

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU64;
 
+use calls::CallPoint;
 use disk::internal::FilePoint;
 use serde::{Deserialize, Serialize};
 
@@ -20,12 +21,16 @@ pub(crate) enum Trigger {
     Logged(String),
     /// A server makes this file operation, and waits in it for the fault.
     File(FilePoint),
+    /// A client or a role makes this network call, which is held for the fault.
+    Call(CallPoint),
     /// A node accepts a connection from another node.
     Connection,
     /// A link delivers this many bytes within 100 ms.
     Transfer(NonZeroU64),
     /// A worker reports this point of a job, and waits there for the fault.
     Job(JobPoint),
+    /// A client holds a lock. A partition of one client then cuts off that one.
+    Lock,
 }
 
 /// A point within a job function.
@@ -79,13 +84,18 @@ impl std::str::FromStr for Trigger {
             None if text == "connection" => Ok(Trigger::Connection),
             None if text == "job" => Ok(Trigger::Job(JobPoint::Start)),
             None if text == "job-end" => Ok(Trigger::Job(JobPoint::End)),
+            None if text == "lock" => Ok(Trigger::Lock),
             None if text == "transfer" => transfer(None),
             Some(("transfer", size)) => transfer(Some(size)),
             Some(("log", wanted)) if !wanted.is_empty() => Ok(Trigger::Logged(wanted.to_owned())),
+            Some(("before" | "after", rest)) if rest.trim_start().starts_with("call") => {
+                text.parse::<CallPoint>().map(Trigger::Call).map_err(|error| error.to_string())
+            }
             Some(("before" | "after", _)) => text.parse().map(Trigger::File),
             _ => Err(format!(
                 "unknown trigger `{text}`; use `election`, `recovery`, `connection`, `transfer[:BYTES]`, `job`, \
-                 `job-end`, `log:TEXT` to wait for TEXT in a server log, or a file operation such as `after:rename(snap/*)`"
+                 `job-end`, `lock`, `log:TEXT` to wait for TEXT in a server log, a network call such as `after:call(EXEC)`, \
+                 or a file operation such as `after:rename(snap/*)`"
             )),
         }
     }
@@ -98,8 +108,10 @@ impl std::fmt::Display for Trigger {
             Trigger::Recovery => f.write_str("recovery"),
             Trigger::Logged(text) => write!(f, "log:{text}"),
             Trigger::File(point) => point.fmt(f),
+            Trigger::Call(point) => point.fmt(f),
             Trigger::Job(JobPoint::Start) => f.write_str("job"),
             Trigger::Job(JobPoint::End) => f.write_str("job-end"),
+            Trigger::Lock => f.write_str("lock"),
             Trigger::Connection => f.write_str("connection"),
             Trigger::Transfer(bytes) => write!(f, "transfer:{bytes}"),
         }

@@ -79,6 +79,16 @@ pub(super) struct Trigger {
 /// A program that was stopped for a fault. It resumes if the fault is no longer wanted.
 pub(super) struct Stopped(Option<Arc<ProgramHandle>>);
 
+impl Stopped {
+    fn hit(mut self, fault: ProgramFault) -> Option<Hit> {
+        let hit = Hit::of(&self.0.take()?)?;
+        if fault == ProgramFault::Kill {
+            hit.program.kill();
+        }
+        Some(hit)
+    }
+}
+
 impl Drop for Stopped {
     fn drop(&mut self) {
         if let Some(program) = &self.0 {
@@ -250,18 +260,23 @@ impl Programs {
             }
             None
         };
-        let mut stopped = match (timeout_at(Instant::now() + wait, search).await, operation) {
+        let stopped = match (timeout_at(Instant::now() + wait, search).await, operation) {
             (Ok(stopped), _) => stopped.ok_or("the load has ended")?,
             (Err(_), Some(f)) => {
                 return Err(format!("no client program was stopped within a `{f}` operation"));
             }
             (Err(_), None) => self.stop_any(choice, |_| true).ok_or("no client program is running")?,
         };
-        let hit = stopped.0.take().as_ref().and_then(Hit::of).ok_or("the client program has ended")?;
-        if fault == ProgramFault::Kill {
-            hit.program.kill();
-        }
-        Ok(hit)
+        Ok(stopped.hit(fault).ok_or("the client program has ended")?)
+    }
+
+    /// Injects `fault` into the program of one of `threads` clients, if it runs.
+    #[doc(hidden)]
+    pub fn inject_into(&self, fault: ProgramFault, thread: u32, threads: u32) -> Option<Hit> {
+        let ready = self.state().ready.clone();
+        // The thread's earlier programs may still be ending.
+        let latest = ready.iter().rfind(|program| program.process() % threads.max(1) == thread)?;
+        self.stop_any(0, |program| program.process() == latest.process())?.hit(fault)
     }
 
     /// All functions are equally likely, although most operations on a lock are refused acquires.

@@ -27,6 +27,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use calls::{Ends, Opening, Tap, Watch};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -72,12 +73,15 @@ pub struct Proxy {
     listeners: Option<Listeners>,
 }
 
+type OpenTap = Box<dyn Fn(Link) -> Option<Tap> + Send>;
+
 /// Lock this before any connection.
 #[derive(Default)]
 struct State {
     rules: BTreeMap<u64, Arc<ActiveRule>>,
     connections: Vec<Weak<Mutex<Connection>>>,
     is_closed: bool,
+    open_tap: Option<OpenTap>,
 }
 
 impl State {
@@ -124,6 +128,13 @@ impl Proxy {
         future: F,
     ) -> impl Future<Output = F::Output> + use<F> {
         CALLER.scope(Caller { proxy: Arc::clone(self), client }, future)
+    }
+
+    /// Shows `watch` the calls of the future connections that `ends` names.
+    #[doc(hidden)]
+    pub fn watch_calls(&self, watch: Watch, ends: impl Fn(Link) -> Option<Ends> + Send + 'static) {
+        let open_tap = move |link| Some(Tap::new(&watch, ends(link)?, Opening::Seen));
+        lock(&self.state).open_tap = Some(Box::new(open_tap));
     }
 
     /// Applies `rule` to current and future connections. It replaces any rule with the same `id` and
@@ -197,7 +208,8 @@ impl Proxy {
             return Err(io::Error::other("the run has ended"));
         }
         let rules = state.rules.values().filter(|active| active.rule.applies_to(link)).cloned().collect();
-        let connection = Arc::new(Mutex::new(Connection::new(link, socket, rules)));
+        let tap = state.open_tap.as_ref().and_then(|open| open(link));
+        let connection = Arc::new(Mutex::new(Connection::new(link, socket, rules, tap)));
         state.connections.retain(|connection| connection.strong_count() > 0);
         state.connections.push(Arc::downgrade(&connection));
         Ok(ClientEnd::start(connection))

@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use calls::{Ends, Watch};
 use network::{
-    Action, Conditions, Direction, ExemptConnection, HostFilter, HostQueue, QueueCounts, Rule,
-    unsupported_by_queue,
+    Action, Conditions, Direction, ExemptConnection, HostCalls, HostFilter, HostQueue, NetlinkError,
+    QueueCounts, Rule, unsupported_by_queue,
 };
 use nix::errno::Errno;
 
@@ -37,6 +38,9 @@ pub(super) struct Firewall {
     queue_chain: Option<Iptables>,
     /// Every peer that has had a rule. Their counters outlive the rules.
     peers: BTreeSet<IpAddr>,
+    pub(super) watch: Watch,
+    /// Feeds the watch. It has a table of its own, because a packet leaves a chain at its first queue.
+    calls: Option<HostCalls>,
 }
 
 enum PacketFilter {
@@ -74,6 +78,8 @@ impl Firewall {
             queue: None,
             queue_chain: None,
             peers: BTreeSet::new(),
+            watch: Watch::default(),
+            calls: None,
         }
     }
 
@@ -122,6 +128,17 @@ impl Firewall {
         }
         self.peers.extend(incoming.keys());
         Ok(())
+    }
+
+    /// Replaces the addresses whose calls are watched.
+    pub(super) fn watch_calls(&mut self, callers: BTreeMap<IpAddr, Ends>) -> Result<(), FaultError> {
+        let cannot = |error: NetlinkError| FaultError::Cannot(error.to_string());
+        let calls = match self.calls.take() {
+            Some(calls) => calls,
+            None => HostCalls::open(&format!("{}-calls", self.home.table()), self.watch.clone())
+                .map_err(cannot)?,
+        };
+        self.calls.insert(calls).follow(callers).map_err(cannot)
     }
 
     /// Returns the queue number, opening the queue first if it is wanted.

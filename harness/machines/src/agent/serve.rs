@@ -320,6 +320,11 @@ impl Agent {
                 let set = self.firewall.lock().await.set(&incoming);
                 into_answer(set.map(|()| Answer::Done(json!({"addresses": incoming.len()}))))
             }
+            Task::WatchCalls(callers) => {
+                let watched = self.firewall.lock().await.watch_calls(callers);
+                into_answer(watched.map(|()| Answer::Done(json!({}))))
+            }
+            Task::Calls(order) => Ok(Answer::Done(json!(self.firewall.lock().await.watch.perform(&order)))),
             Task::Probe(peers) => self.probe(&peers).await,
             Task::Connect { addresses, within_ms } => {
                 let limit = Duration::from_millis(within_ms);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
+use calls::{Ends, Watch};
 use disk::NameRule;
 use network::{
     Conditions, ConnectionCounts, ConnectionFault, Endpoint, Network, NetworkError, NetworkOptions, Partition,
@@ -268,6 +269,17 @@ impl Links for SwitchLinks {
 
     fn heal_connections(&self, id: u64) -> ConnectionCounts {
         self.network.heal_connections(id)
+    }
+
+    async fn watch_calls(&self, watch: &Watch, links: BTreeSet<Ends>) -> Result<(), LinkError> {
+        let number = |name: &String| self.names.iter().position(|node| node == name);
+        let numbered = |ends: Ends| Some(((number(&ends.caller)?, number(&ends.callee)?), ends));
+        match self.network.watch_calls(watch.clone(), links.into_iter().filter_map(numbered).collect()) {
+            true => Ok(()),
+            false => {
+                Err(LinkError::Cannot("the nodes are on a kernel bridge; run `stormglass doctor`".to_owned()))
+            }
+        }
     }
 
     fn activity(&self) -> Option<LinkActivity> {

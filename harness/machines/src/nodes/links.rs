@@ -1,9 +1,10 @@
 //! The interface through which the nemesis changes the network on any backend.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use calls::{Ends, Order, Report, Watch};
 use network::{Conditions, ConnectionCounts, ConnectionFault, Partition};
 use serde_json::Value as Json;
 use targets::NodeAddress;
@@ -106,6 +107,21 @@ pub trait Links: Send + Sync {
     #[doc(hidden)]
     fn heal_connections(&self, _id: u64) -> ConnectionCounts {
         ConnectionCounts::new()
+    }
+
+    /// Shows the calls on these links to `watch`, or to watches of the backend's own.
+    ///
+    /// # Errors
+    /// Fails if the backend cannot see them.
+    #[doc(hidden)]
+    async fn watch_calls(&self, _watch: &Watch, _links: BTreeSet<Ends>) -> Result<(), LinkError> {
+        Err(LinkError::Cannot("that needs local nodes or --compose".to_owned()))
+    }
+
+    /// Gives an order to the backend's own watches.
+    #[doc(hidden)]
+    async fn order_calls(&self, _order: &Order) -> Vec<Report> {
+        Vec::new()
     }
 
     /// Returns what performs a shuffle, if the backend sees whole messages.

@@ -215,7 +215,11 @@ impl Node for LocalNode {
                 let done = task.perform(self.config.dir.clone(), &mut state.disk, processes).await;
                 done.map(Answer::Done).map_err(|error| self.error(error))
             }
-            Task::Incoming(_) | Task::Probe(_) | Task::Connect { .. } => {
+            Task::Incoming(_)
+            | Task::Probe(_)
+            | Task::Connect { .. }
+            | Task::WatchCalls(_)
+            | Task::Calls(_) => {
                 Ok(Answer::Cannot("the links of a local node are controlled by the switch".to_owned()))
             }
             Task::Member(_) | Task::ReadFile(_) => Ok(Answer::Cannot(super::node::NO_PLATFORM.to_owned())),

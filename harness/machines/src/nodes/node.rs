@@ -136,6 +136,12 @@ pub enum Task {
     /// support this.
     #[doc(hidden)]
     Connect { addresses: Vec<SocketAddr>, within_ms: u64 },
+    /// Replaces the addresses whose calls to this node are watched. Only agents support this.
+    #[doc(hidden)]
+    WatchCalls(BTreeMap<IpAddr, calls::Ends>),
+    /// Gives an order to that watch, and returns its report.
+    #[doc(hidden)]
+    Calls(calls::Order),
     /// Acts on a container or a pod that a platform has started.
     #[doc(hidden)]
     Member(MemberTask),

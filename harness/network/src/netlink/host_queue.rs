@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::net::IpAddr;
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -14,35 +14,17 @@ use std::thread::JoinHandle;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::eventfd::{EfdFlags, EventFd};
-use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::message::{HEADER_BYTES, Message, attribute, u32_at};
-use super::{Netlink, NetlinkError};
+use super::NetlinkError;
+use super::queue::{Queue, Queued, READ_BUFFER_BYTES, failed, framed};
 use crate::address::ETHERNET_HEADER;
 use crate::conditions::Conditions;
 use crate::switch::damage;
 use crate::switch::outcome::{Arrival, Damage, FrameOutcome, LinkModel, Nanos};
 use crate::switch::timer::{self, Timer};
-
-// From linux/netfilter/nfnetlink_queue.h.
-const QUEUE_PACKET: u16 = 3 << 8;
-const QUEUE_VERDICT: u16 = 3 << 8 | 1;
-const QUEUE_CONFIG: u16 = 3 << 8 | 2;
-const BIND: u8 = 1;
-const COPY_PACKET: u8 = 2;
-const FAIL_OPEN: u32 = 1;
-const DROP: u32 = 0;
-const ACCEPT: u32 = 1;
-/// The queue length, more than a fast link carries in a second.
-const MAX_PACKETS: u32 = 65_536;
-/// The size of the buffer for one read. A packet is at most 64 KiB.
-const READ_BUFFER_BYTES: usize = 128 << 10;
-const SOCKET_BUFFER_BYTES: usize = 8 << 20;
-/// How many queue numbers to try, since other programs may be using some.
-const TRIES: u16 = 32;
 
 /// An NFQUEUE and the thread that applies link conditions to its packets.
 pub struct HostQueue {
@@ -77,30 +59,13 @@ impl HostQueue {
     /// Opens a queue in the calling thread's network namespace. It receives no packets until a rule
     /// refers to it. `seed` determines all random choices.
     pub fn open(seed: u64) -> Result<Self, NetlinkError> {
-        let failed = |source| NetlinkError::new("open a packet queue (NFQUEUE)", source);
-        let mut netlink = Netlink::open_netfilter()?;
-        let first = seed as u16 | 1;
-        let mut taken = Errno::EBUSY;
-        let number = (0..TRIES).find_map(|at| {
-            let number = first.wrapping_add(at.wrapping_mul(2));
-            match configure(&mut netlink, number) {
-                // The kernel answers EPERM if another socket has the number.
-                Err(errno @ (Errno::EBUSY | Errno::EPERM)) => {
-                    taken = errno;
-                    None
-                }
-                configured => Some(configured.map(|()| number)),
-            }
-        });
-        let number = number.unwrap_or(Err(taken)).map_err(failed)?;
-        // A smaller buffer still works, but may lose a burst of packets.
-        let _ = setsockopt(&netlink, sockopt::RcvBufForce, &SOCKET_BUFFER_BYTES);
+        let queue = Queue::open(seed as u16 | 1)?;
+        let number = queue.number;
         let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK).map_err(failed)?;
         let (conditions, counts, ended) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
         let shared = Arc::new(Shared { conditions, counts, wake, ended });
         let worker = Worker {
-            netlink,
-            number,
+            queue,
             shared: Arc::clone(&shared),
             senders: BTreeMap::new(),
             held: BinaryHeap::new(),
@@ -144,39 +109,9 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn configure(netlink: &mut Netlink, number: u16) -> Result<(), Errno> {
-    let config = |kind, value: &[u8]| {
-        let mut message = queue_message(QUEUE_CONFIG, number);
-        message.attribute(kind, value);
-        message.request_ack();
-        message
-    };
-    // struct nfqnl_msg_config_cmd: command, padding, protocol family.
-    netlink.exchange([config(1, &[BIND, 0, 0, 0])])?;
-    // struct nfqnl_msg_config_params: copy range, copy mode.
-    let mut copy = u32::from(u16::MAX).to_be_bytes().to_vec();
-    copy.push(COPY_PACKET);
-    netlink.exchange([config(2, &copy)])?;
-    netlink.exchange([config(3, &MAX_PACKETS.to_be_bytes())])?;
-    let mut flags = queue_message(QUEUE_CONFIG, number);
-    flags.attribute(4, &FAIL_OPEN.to_be_bytes());
-    flags.attribute(5, &FAIL_OPEN.to_be_bytes());
-    flags.request_ack();
-    netlink.exchange([flags]).map(drop)
-}
-
-/// Starts a message about a queue. The queue number goes in the resource ID of struct nfgenmsg.
-fn queue_message(kind: u16, number: u16) -> Message {
-    let mut message = Message::new(kind, libc::NLM_F_REQUEST as u16);
-    message.body(&[0, 0]);
-    message.body(&number.to_be_bytes());
-    message
-}
-
 /// The state of the queue's thread.
 struct Worker {
-    netlink: Netlink,
-    number: u16,
+    queue: Queue,
     shared: Arc<Shared>,
     /// The state of each sender that has conditions.
     senders: BTreeMap<IpAddr, (Conditions, LinkModel)>,
@@ -201,7 +136,7 @@ impl Worker {
         loop {
             self.timer.set(self.held.peek().map(|Reverse((due, _, _))| *due));
             let mut sources = [
-                PollFd::new(self.netlink.as_fd(), PollFlags::POLLIN),
+                PollFd::new(self.queue.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.shared.wake.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.timer.as_fd(), PollFlags::POLLIN),
             ];
@@ -219,15 +154,8 @@ impl Worker {
                 self.take_conditions();
             }
             self.deliver_due();
-            match recv(self.netlink.as_fd().as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT) {
-                Ok(length) => self.handle_messages(&buffer[..length]),
-                // ENOBUFS means that the socket overflowed and the kernel let those packets pass.
-                Err(Errno::EAGAIN | Errno::EINTR | Errno::ENOBUFS) => {}
-                Err(error) => {
-                    tracing::error!(%error, "cannot read the packet queue; packets now pass unchanged");
-                    return;
-                }
-            }
+            let Some(packets) = self.queue.receive(&mut buffer) else { return };
+            packets.into_iter().for_each(|packet| self.handle_packet(&packet));
         }
     }
 
@@ -244,7 +172,7 @@ impl Worker {
             if self.senders.contains_key(&held.sender) {
                 staying.push(Reverse((due, sequence, held)));
             } else {
-                self.send_verdict(held.packet, ACCEPT, held.content.as_deref());
+                self.queue.accept(held.packet, held.content.as_deref());
             }
         }
         self.held = staying;
@@ -256,31 +184,15 @@ impl Worker {
         while self.held.peek().is_some_and(|Reverse((due, _, _))| *due <= now)
             && let Some(Reverse((_, _, held))) = self.held.pop()
         {
-            self.send_verdict(held.packet, ACCEPT, held.content.as_deref());
+            self.queue.accept(held.packet, held.content.as_deref());
         }
     }
 
-    fn handle_messages(&mut self, mut messages: &[u8]) {
-        while let Some(length) = u32_at(messages, 0).map(|length| length as usize) {
-            let Some(message) = messages.get(..length).filter(|message| message.len() > HEADER_BYTES + 4)
-            else {
-                return;
-            };
-            if message[4..6] == QUEUE_PACKET.to_ne_bytes() {
-                self.handle_packet(&message[HEADER_BYTES + 4..]);
-            }
-            messages = messages.get(length.next_multiple_of(4)..).unwrap_or_default();
-        }
-    }
-
-    /// Handles one packet, given its netlink attributes. The packet ID in the header is big-endian.
-    fn handle_packet(&mut self, attributes: &[u8]) {
-        let number = attribute(attributes, 1).and_then(|header| header.first_chunk()).copied();
-        let Some(packet) = number.map(u32::from_be_bytes) else { return };
-        let content = attribute(attributes, 10).unwrap_or_default();
-        let Some(sender) = sender(content) else { return self.send_verdict(packet, ACCEPT, None) };
+    fn handle_packet(&mut self, queued: &Queued<'_>) {
+        let Queued { id: packet, content } = *queued;
+        let Some(sender) = queued.sender() else { return self.queue.accept(packet, None) };
         let Some((conditions, model)) = self.senders.get_mut(&sender) else {
-            return self.send_verdict(packet, ACCEPT, None);
+            return self.queue.accept(packet, None);
         };
         let now = timer::now();
         let outcome = model.decide(conditions, content.len() + ETHERNET_HEADER, now, &mut self.rng);
@@ -291,7 +203,7 @@ impl Worker {
         match outcome {
             FrameOutcome::Lost | FrameOutcome::QueueFull => {
                 count(|counts| &mut counts.lost);
-                self.send_verdict(packet, DROP, None);
+                self.queue.discard(packet);
             }
             FrameOutcome::Arrives(Arrival { due, damage, .. }) => {
                 let content = damage.and_then(|damage| damaged(content, damage));
@@ -302,7 +214,7 @@ impl Worker {
                     count(|counts| &mut counts.late);
                 }
                 if due <= now {
-                    self.send_verdict(packet, ACCEPT, content.as_deref());
+                    self.queue.accept(packet, content.as_deref());
                 } else {
                     self.sequence += 1;
                     self.held.push(Reverse((due, self.sequence, Held { packet, sender, content })));
@@ -310,33 +222,11 @@ impl Worker {
             }
         }
     }
-
-    fn send_verdict(&mut self, packet: u32, verdict: u32, content: Option<&[u8]>) {
-        let mut message = queue_message(QUEUE_VERDICT, self.number);
-        message.attribute(2, &[verdict.to_be_bytes(), packet.to_be_bytes()].concat());
-        if let Some(content) = content {
-            message.attribute(10, content);
-        }
-        // If the interface was deleted, the packet no longer exists.
-        let _ = self.netlink.send(message);
-    }
-}
-
-/// Returns the source address of an IP packet.
-fn sender(packet: &[u8]) -> Option<IpAddr> {
-    match packet.first()? >> 4 {
-        4 => Some(IpAddr::from(*packet.get(12..)?.first_chunk::<4>()?)),
-        6 => Some(IpAddr::from(*packet.get(8..)?.first_chunk::<16>()?)),
-        _ => None,
-    }
 }
 
 /// Returns a copy of the packet with one bit flipped, or `None` if it has no suitable bit.
 fn damaged(packet: &[u8], damage: Damage) -> Option<Vec<u8>> {
-    // The `damage` functions expect an Ethernet frame. Only the EtherType matters.
-    let mut frame = vec![0; ETHERNET_HEADER];
-    frame[12..].copy_from_slice(&(libc::ETH_P_IP as u16).to_be_bytes());
-    frame.extend(packet);
+    let mut frame = framed(packet);
     let done = match damage {
         Damage::Corrupt(draw) => damage::corrupt(&mut frame, draw),
         Damage::Tamper(draw) => damage::tamper(&mut frame, draw),

@@ -4,10 +4,12 @@
 //! and the sandbox needs this client before an async runtime exists.
 
 pub(super) mod aliases;
+pub(super) mod host_calls;
 pub(super) mod host_filter;
 pub(super) mod host_queue;
 mod message;
 pub(super) mod nftables;
+mod queue;
 
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};

@@ -58,6 +58,12 @@ pub(super) struct Hop {
     pub(super) destination: usize,
 }
 
+impl Hop {
+    pub(super) fn reversed(self) -> Self {
+        Hop { source: self.destination, destination: self.source }
+    }
+}
+
 /// A frame that the switch must send.
 pub(super) struct Outgoing {
     pub(super) source: usize,
@@ -66,7 +72,7 @@ pub(super) struct Outgoing {
 }
 
 impl Outgoing {
-    fn on(link: Hop, frame: Vec<u8>) -> Self {
+    pub(super) fn on(link: Hop, frame: Vec<u8>) -> Self {
         Outgoing { source: link.source, destination: link.destination, frame }
     }
 }
@@ -191,11 +197,7 @@ impl Active {
         }
         self.count("connections_reset");
         self.count(if segment.is_from_client() { "requests_lost" } else { "replies_lost" });
-        let back = Outgoing {
-            source: link.destination,
-            destination: link.source,
-            frame: segment.reset_for_sender(),
-        };
+        let back = Outgoing::on(link.reversed(), segment.reset_for_sender());
         queued.push((Instant::now(), Outgoing::on(link, segment.reset_for_receiver())));
         queued.push((Instant::now(), back));
         true

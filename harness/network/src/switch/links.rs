@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::connections::ConnectionFaults;
 use super::packet::Packet;
+use super::watched::WatchedLinks;
 use crate::conditions::Conditions;
 use crate::datagram;
 use crate::endpoint::Endpoint;
@@ -116,6 +117,7 @@ pub(crate) struct Links {
     rules: RwLock<Rules>,
     counters: Vec<Counters>,
     pub(crate) connections: ConnectionFaults,
+    pub(crate) watched: WatchedLinks,
 }
 
 #[derive(Debug)]
@@ -176,6 +178,7 @@ impl Links {
             }),
             counters: std::iter::repeat_with(Counters::default).take(nodes * nodes).collect(),
             connections: ConnectionFaults::default(),
+            watched: WatchedLinks::default(),
         }
     }
 

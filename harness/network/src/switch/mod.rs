@@ -8,6 +8,7 @@
 //! * `shaper`: applies link conditions and holds, using `outcome`, `damage`, `delay_queue`, `timer` and
 //!   `scheduling`
 //! * `connections`: faults on single TCP connections
+//! * `watched`, `flows`: the links whose calls are watched, and their connections
 //! * `packet`, `segment`: the headers of a frame
 //! * `port_set`, `port`: the TAP devices or AF_PACKET sockets that lead to the nodes
 //! * `capture`, `pcapng`: packet capture
@@ -16,6 +17,7 @@ pub(super) mod capture;
 pub(super) mod connections;
 pub(super) mod damage;
 mod delay_queue;
+pub(super) mod flows;
 pub(super) mod links;
 pub(super) mod outcome;
 mod packet;
@@ -26,6 +28,7 @@ mod scheduling;
 mod segment;
 mod shaper;
 pub(crate) mod timer;
+mod watched;
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -135,7 +138,9 @@ impl Forwarder {
             // With link conditions the thread has real-time priority, so spinning would starve other
             // threads.
             let ready = match is_normal {
-                _ if links.connections.is_busy() => self.epoll.wait(&mut events, CONNECTION_POLL_MS),
+                _ if links.connections.is_busy() || links.watched.is_holding() => {
+                    self.epoll.wait(&mut events, CONNECTION_POLL_MS)
+                }
                 true => spin_then_wait(&self.epoll, &mut events),
                 false => self.epoll.wait(&mut events, EpollTimeout::NONE),
             };
@@ -170,7 +175,7 @@ impl Forwarder {
                     }
                 }
             }
-            for due in links.connections.take_due() {
+            for due in links.connections.take_due().into_iter().chain(links.watched.take_due()) {
                 self.send_on(links.link(due.source, due.destination), &due.frame, &decisions);
             }
             self.shaper.arm_timer();
@@ -219,6 +224,10 @@ impl Forwarder {
         }
         let link = self.links.link(source, destination);
         let hop = connections::Hop { source: link.source, destination: link.destination };
+        // A watch also needs the bytes that a partition drops, or the stream would have a gap.
+        if self.links.watched.intercept(hop, frame) {
+            return self.ports.comment(link, "held at a call");
+        }
         if decisions.is_open(link) && self.links.connections.intercept(hop, frame) {
             return self.ports.comment(link, "taken by a connection fault");
         }

@@ -6,6 +6,7 @@ use crate::address::ETHERNET_HEADER;
 const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
+const ACK: u8 = 0x10;
 const IP_HEADER: usize = 20;
 const TCP_HEADER: usize = 20;
 const TIME_TO_LIVE: u8 = 64;
@@ -20,11 +21,15 @@ pub(super) struct End {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Segment {
-    sender: End,
+    pub(super) sender: End,
     receiver: End,
-    sequence: u32,
+    pub(super) sequence: u32,
     acknowledged: u32,
     flags: u8,
+    /// Where the TCP header and the payload begin in the frame, and where the payload ends.
+    header_at: usize,
+    payload_at: usize,
+    end: usize,
     pub(super) has_payload: bool,
 }
 
@@ -49,6 +54,9 @@ impl Segment {
             sequence: u32::from_be_bytes(bytes(frame, tcp + 4)?),
             acknowledged: u32::from_be_bytes(bytes(frame, tcp + 8)?),
             flags: *frame.get(tcp + 13)?,
+            header_at: tcp,
+            payload_at: packet.end - packet.payload_bytes(frame),
+            end: packet.end,
             has_payload: packet.payload_bytes(frame) > 0,
         })
     }
@@ -71,9 +79,37 @@ impl Segment {
         self.flags & (FIN | RST) != 0
     }
 
+    pub(super) fn requests_connection(&self) -> bool {
+        self.flags & (SYN | ACK) == SYN
+    }
+
+    pub(super) fn resets(&self) -> bool {
+        self.flags & RST != 0
+    }
+
+    pub(super) fn payload<'f>(&self, frame: &'f [u8]) -> &'f [u8] {
+        &frame[self.payload_at..self.end]
+    }
+
+    /// Returns its frame with at most this many bytes of payload, and without the end of the stream.
+    pub(super) fn shortened(&self, frame: &[u8], payload_bytes: usize) -> Vec<u8> {
+        let mut frame = frame[..self.end.min(self.payload_at + payload_bytes)].to_vec();
+        let (ip, tcp) = frame[ETHERNET_HEADER..].split_at_mut(self.header_at - ETHERNET_HEADER);
+        if tcp.len() >= TCP_HEADER {
+            tcp[13] &= !FIN;
+            seal(ip, tcp);
+        }
+        frame
+    }
+
     /// Returns the frame that resets the receiver, in place of this segment.
     pub(super) fn reset_for_receiver(&self) -> Vec<u8> {
-        reset(self.sender, self.receiver, self.sequence)
+        self.reset_for_receiver_at(self.sequence)
+    }
+
+    /// The same for a receiver that has got only the bytes before `sequence`.
+    pub(super) fn reset_for_receiver_at(&self, sequence: u32) -> Vec<u8> {
+        reset(self.sender, self.receiver, sequence)
     }
 
     /// Returns the frame that resets the sender. If the sender has meanwhile received more, it ignores the frame, and
@@ -87,13 +123,10 @@ impl Segment {
 fn reset(from: End, to: End, sequence: u32) -> Vec<u8> {
     let mut ip = [0; IP_HEADER];
     ip[0] = 0x45;
-    ip[3] = (IP_HEADER + TCP_HEADER) as u8;
     ip[8] = TIME_TO_LIVE;
     ip[9] = TCP;
     ip[12..16].copy_from_slice(&from.ip);
     ip[16..].copy_from_slice(&to.ip);
-    let ip_checksum = checksum(&ip);
-    ip[10..12].copy_from_slice(&ip_checksum);
 
     let mut tcp = [0; TCP_HEADER];
     tcp[..2].copy_from_slice(&from.port.to_be_bytes());
@@ -101,14 +134,27 @@ fn reset(from: End, to: End, sequence: u32) -> Vec<u8> {
     tcp[4..8].copy_from_slice(&sequence.to_be_bytes());
     tcp[12] = (TCP_HEADER as u8 / 4) << 4;
     tcp[13] = RST;
-    let covered = [&ip[12..], &[0, TCP, 0, TCP_HEADER as u8], &tcp].concat();
-    tcp[16..18].copy_from_slice(&checksum(&covered));
+    seal(&mut ip, &mut tcp);
 
     let ether_type = (libc::ETH_P_IP as u16).to_be_bytes();
     [&to.mac[..], &from.mac, &ether_type, &ip, &tcp].concat()
 }
 
-/// Returns the Internet checksum (RFC 1071) of an even number of bytes.
+/// Fills in the length and both checksums.
+fn seal(ip: &mut [u8], tcp: &mut [u8]) {
+    let total = (ip.len() + tcp.len()) as u16;
+    ip[2..4].copy_from_slice(&total.to_be_bytes());
+    ip[10..12].fill(0);
+    let ip_checksum = checksum(ip);
+    ip[10..12].copy_from_slice(&ip_checksum);
+
+    tcp[16..18].fill(0);
+    // The last byte pads an odd length.
+    let covered = [&ip[12..IP_HEADER], &[0, TCP], &(tcp.len() as u16).to_be_bytes(), tcp, &[0]].concat();
+    tcp[16..18].copy_from_slice(&checksum(&covered));
+}
+
+/// Returns the Internet checksum (RFC 1071). It ignores an odd byte at the end.
 fn checksum(bytes: &[u8]) -> [u8; 2] {
     let words = bytes.chunks_exact(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]])));
     let mut sum: u32 = words.sum();
@@ -143,7 +189,7 @@ mod tests {
             let at = rng.random_range(0..frame.len());
             frame[at] = rng.random();
             frame.truncate(rng.random_range(0..=frame.len()));
-            Segment::parse(&frame);
+            Segment::parse(&frame).map(|segment| segment.shortened(&frame, 1));
         }
     }
 }

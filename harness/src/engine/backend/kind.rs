@@ -183,6 +183,12 @@ impl Capabilities {
         self.links != LinkControl::Messages
     }
 
+    /// Returns whether the calls of one role to another can be watched. Those of shared containers have the data of
+    /// other users.
+    pub(crate) fn sees_calls_between_roles(self) -> bool {
+        self.links == LinkControl::Switch || self.servers == ServerPlace::PrivateCopy
+    }
+
     /// Returns whether the traffic between nodes passes through this process.
     pub(crate) fn sees_traffic(self) -> bool {
         matches!(self.links, LinkControl::Switch | LinkControl::Messages)

@@ -102,7 +102,7 @@ pub(super) fn of_containers(options: attached::Options, fault_plan: &FaultPlan) 
 
 fn local(args: &RunArgs, seed: u64, fault_plan: &FaultPlan, partitioned_clients: u32) -> LocalOptions {
     let schedule = &fault_plan.schedule;
-    let mut lone_clients = schedule.lone_clients();
+    let mut lone_clients = fault_plan.lone_clients();
     if partitioned_clients > 0 {
         lone_clients.get_or_insert_default().extend(0..partitioned_clients);
     }

@@ -1,5 +1,6 @@
 //! Plans the faults of a run: which are requested, which are available, and when they occur.
 
+mod call_points;
 mod connections;
 pub(super) mod containers;
 mod definitions;
@@ -55,9 +56,19 @@ pub(super) struct FaultPlan {
     /// One message for each requested fault that is unavailable.
     pub(super) impossible: Vec<String>,
     pub(super) timing: FaultTiming,
+    pub(super) clients: u32,
 }
 
 impl FaultPlan {
+    /// Like [`Schedule::lone_clients`]. Any client may turn out to be the holder of a lock.
+    pub(super) fn lone_clients(&self) -> Option<BTreeSet<u32>> {
+        let mut lone = self.schedule.lone_clients()?;
+        if self.schedule.steps.iter().any(|step| step.after == Some(Trigger::Lock)) {
+            lone.extend(0..self.clients.min(MAX_LANES as u32 / 2));
+        }
+        Some(lone)
+    }
+
     /// Returns whether a step waits for a line in a server's log.
     pub(super) fn has_log_trigger(&self) -> bool {
         self.schedule.steps.iter().any(|step| matches!(step.after, Some(Trigger::Logged(_))))
@@ -104,6 +115,7 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) sequences: &'a Sequences,
     /// Whether the workload's workers report their jobs.
     pub(super) has_jobs: bool,
+    pub(super) has_locks: bool,
     pub(super) fault_files: &'a [PathBuf],
     /// Takes the place of a file for `--schedule`.
     pub(super) schedule: Option<&'a Schedule>,
@@ -139,8 +151,9 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
     containers::validate(&planned.schedule, args, cluster)?;
     connections::validate(&planned.schedule, cluster)?;
     file_points::validate(&planned.schedule, cluster)?;
+    call_points::validate(&planned.schedule, cluster)?;
     triggers::validate_links(&planned.schedule, cluster)?;
-    triggers::validate_jobs(&planned.schedule, cluster)?;
+    triggers::validate_workload(&planned.schedule, cluster)?;
     if cluster.backend().has_virtual_time() {
         let named = planned.schedule.faults().filter(|fault| !fault.is_standard());
         let refused = named.filter_map(|fault| Some((fault.label(), simulated::refusal(fault)?)));
@@ -194,6 +207,7 @@ fn without_faults(cluster: &ClusterInfo<'_>) -> FaultPlan {
         schedule: Schedule::new(Vec::new()),
         definitions: FaultDefinitions::default(),
         impossible: vec![format!("running without faults: with --{flag}, name them with --faults")],
+        clients: cluster.clients,
         timing: FaultTiming::default(),
     }
 }
@@ -231,6 +245,7 @@ fn replayed(
         schedule: Schedule::new(schedule.steps),
         definitions,
         impossible,
+        clients: cluster.clients,
         timing: FaultTiming::default(),
     })
 }
@@ -354,6 +369,7 @@ fn drawn(
     let adapts = is_profile && args.fault_interval.is_zero();
     let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile, adapts };
     Ok(FaultPlan {
+        clients,
         classes,
         named_classes: Vec::new(),
         kinds,

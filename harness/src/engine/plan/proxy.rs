@@ -11,13 +11,17 @@ use super::Plan;
 use super::faults::FaultPlan;
 use crate::engine::backend::Capabilities;
 use crate::engine::lookup::PlanError;
-use crate::faults::Fault;
+use crate::faults::call_links::CallLinks;
+use crate::faults::{Fault, Step};
 
 /// Returns whether the run has a proxy.
 pub(super) fn is_used(backend: Capabilities, no_proxy: bool, faults: &FaultPlan) -> Result<bool, PlanError> {
     match (backend.has_proxy(), no_proxy, faults.classes.first()) {
         (true, true, Some(class)) => {
             Err(PlanError::Bad(format!("the fault `{class}` needs the proxy; remove --no-proxy")))
+        }
+        (true, true, None) if faults.schedule.watches_calls() => {
+            Err(PlanError::Bad("a trigger at a network call needs the proxy; remove --no-proxy".to_owned()))
         }
         (true, ..) => Ok(!no_proxy),
         (false, true, _) => Err(PlanError::Bad("--no-proxy applies only with --endpoint".to_owned())),
@@ -35,9 +39,21 @@ impl Plan {
         })
     }
 
-    /// Returns the proxy in front of servers that the run starts, if a fault acts on connections.
+    pub(crate) fn call_links(&self) -> CallLinks {
+        CallLinks {
+            nodes: self.nodes.clone(),
+            roles: self.target.roles().to_vec(),
+            clients: self.concurrency,
+            sees_roles: self.backend.kind().capabilities().sees_calls_between_roles(),
+        }
+    }
+
+    /// Returns the proxy in front of servers that the run starts, if a step needs the clients' connections.
     pub(crate) fn proxy_for(&self, cluster: &[NodeAddress], links: &dyn Links) -> Option<Proxy> {
-        if self.uses_proxy || !self.schedule.faults().any(Fault::acts_on_connections) {
+        let acts_on_all = |step: &Step| step.fault.acts_on_connections() && !step.acts_on_one_call();
+        let is_needed =
+            self.schedule.steps.iter().any(acts_on_all) || self.call_links().watches_clients(&self.schedule);
+        if self.uses_proxy || !is_needed {
             return None;
         }
         let mut hosts = BTreeSet::new();
@@ -54,7 +70,8 @@ impl Plan {
 
     /// Listeners cost a second connection and hide the servers' names, so programs get them only for faults.
     fn needs_listeners(&self) -> bool {
-        self.uses_proxy && self.client.is_some() && self.schedule.faults().any(Fault::is_standard)
+        let has_faults = self.schedule.faults().any(Fault::is_standard) || self.schedule.watches_calls();
+        self.uses_proxy && self.client.is_some() && has_faults
     }
 
     /// Returns a warning if a client program can learn addresses that lead past the proxy.

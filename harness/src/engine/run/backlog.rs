@@ -1,5 +1,5 @@
-//! Holds the load back for a service that delivers later: at the default rate or past the time limit while it has a
-//! backlog, and always while a worker is tested.
+//! Holds the load back for a service that delivers later: at the default rate, between trials or past the time limit
+//! while it has a backlog, and always while a worker is tested.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,9 @@ const LOOK_INTERVAL: u64 = 250 * MS;
 pub(super) const SLOW_RATE: f64 = 5.0;
 
 pub(super) fn is_followed(plan: &Plan, parts: &Parts) -> bool {
-    plan.rate == DEFAULT_RATE && matches!(parts.delivery(), Some(Delivery::Jobs | Delivery::Set))
+    let has_trials = plan.schedule.steps.iter().any(|step| step.awaits_recovery);
+    (plan.rate == DEFAULT_RATE || has_trials)
+        && matches!(parts.delivery(), Some(Delivery::Jobs | Delivery::Set))
 }
 
 pub(super) struct HeldBack<G> {

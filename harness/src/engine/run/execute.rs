@@ -1,6 +1,7 @@
 //! Executes the phases of a run, from deployment to teardown.
 
 mod before_load;
+mod crashes;
 mod settling;
 mod start;
 
@@ -10,12 +11,11 @@ use std::sync::Arc;
 use futures_util::future::OptionFuture;
 use machines::backend::{Environment, Links, TeardownError};
 use machines::interrupt::Interrupt;
-use machines::nodes::{Cluster, NodeLoss, OnCrash};
+use machines::nodes::{Cluster, NodeLoss};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use results::nemesis::events::{
-    CrashEvent, NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, StrictString,
-    TeardownFailureEvent, phase,
+    NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, StrictString, TeardownFailureEvent, phase,
 };
 use results::nemesis::{HarnessCpu, Traffic};
 use results::text::visible;
@@ -56,7 +56,7 @@ use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::{LoadStatus, MAX_EXTENSION, record_event};
 use crate::faults::{FaultRunner, runner};
 use crate::recorder::Recorder;
-use results::internal::{ExitEvent, explaining_fault};
+pub(crate) use crashes::crash_recorder;
 
 /// The random stream for the workload. The schedule uses other streams of the same seed.
 const LOAD_STREAM: u64 = 100;
@@ -101,6 +101,10 @@ pub(crate) fn execute(
     let runner = runner.with_programs(Arc::clone(&programs)).taking_turns(plan.takes_turns);
     let runner = runner.with_parts(parts::of(plan, &patience, recorder));
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
+    let proxy = links.proxy().or(own_proxy.as_ref());
+    if plan.schedule.watches_calls() {
+        fault_runtime.block_on(runner.watch_calls(plan.call_links(), proxy.map(Arc::as_ref)));
+    }
     progress.watch(Arc::clone(recorder), Arc::clone(&runner));
 
     let servers = ServerLog::new(&cluster, recorder);
@@ -111,7 +115,7 @@ pub(crate) fn execute(
         plan,
         cluster: &cluster,
         links: &links,
-        proxy: links.proxy().or(own_proxy.as_ref()),
+        proxy,
         jobs: jobs.as_ref(),
         runner: &runner,
         programs,
@@ -141,6 +145,9 @@ pub(crate) fn execute(
     }
     own_proxy.iter().for_each(|proxy| proxy.close());
     pacing::store_actual(recorder, plan, &runner);
+    if runner.frozen.is_raised() {
+        fault_runtime.block_on(runner.store_network_calls());
+    }
     if runner.frozen.is_raised() && plan.schedule.needs_disks() {
         fault_runtime.block_on(proof::release_disks(&cluster));
     }
@@ -182,28 +189,6 @@ pub(crate) fn execute(
         record_event(recorder, &TeardownFailureEvent { what: left.0.clone() });
     }
     (result, closed)
-}
-
-/// Returns a callback that records server crashes with their circumstances.
-pub(crate) fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<ExpectedCrashes>) -> OnCrash {
-    let (recorder, expected_crashes) = (Arc::clone(recorder), Arc::clone(expected_crashes));
-    Arc::new(move |node, end, tail| {
-        tracing::warn!(node, pid = end.pid, status = end.status(), "a server crashed");
-        if expected_crashes.ignores_all() {
-            return;
-        }
-        let circumstances = expected_crashes.circumstances(node, Some(end));
-        // For the readers of the released field. The judgement takes the circumstances.
-        let fault = explaining_fault(&circumstances.exposures, &end.cause, tail);
-        let crash = CrashEvent {
-            node: node.to_owned(),
-            pid: end.pid.into(),
-            status: end.status(),
-            log_tail: tail.to_owned(),
-            excuse: fault.map(|fault| fault.reason.clone()),
-        };
-        record_event(&recorder, &ExitEvent { crash, cause: &end.cause, circumstances });
-    })
 }
 
 struct Phases<'a> {

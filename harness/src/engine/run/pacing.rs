@@ -96,7 +96,7 @@ impl<G: Generator> UnderFaults<G> {
 
 impl<G: Generator> Generator for UnderFaults<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        self.is_over |= self.early_end.is_raised();
+        self.is_over |= self.early_end.is_raised() || self.status.is_stuck();
         if ctx.time >= self.end && !self.is_over {
             if self.status.needs_load() {
                 self.awaited = "faults and recovery";
@@ -110,6 +110,9 @@ impl<G: Generator> Generator for UnderFaults<G> {
             return Next::Done;
         }
         self.last_polled = ctx.time;
+        if self.status.is_held_back() {
+            return Next::Pending(Some(ctx.time + POLL_INTERVAL));
+        }
         let wake_at = self.end.max(ctx.time + POLL_INTERVAL);
         match self.load.next(ctx) {
             Next::Pending(until) => Next::Pending(Some(until.map_or(wake_at, |until| until.min(wake_at)))),

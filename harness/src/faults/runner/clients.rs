@@ -18,6 +18,16 @@ const SEARCH_TIME: Duration = Duration::from_millis(500);
 /// How long a signal may take to show in `/proc`.
 const SIGNAL_LIMIT: Duration = Duration::from_secs(5);
 
+/// The client that a fault hits.
+pub(super) enum Victim<'a> {
+    Drawn(&'a ClientFault),
+    /// The one of this many whose call is held.
+    Caller {
+        thread: u32,
+        threads: u32,
+    },
+}
+
 /// The active client faults.
 #[derive(Default)]
 pub(super) struct Clients {
@@ -27,8 +37,8 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) async fn pause(&self, id: u64, fault: &ClientFault) -> Injection {
-        let (hit, mut evidence) = match self.inject(ProgramFault::Pause, fault).await {
+    pub(super) async fn pause(&self, id: u64, victim: Victim<'_>) -> Injection {
+        let (hit, mut evidence) = match self.inject(ProgramFault::Pause, victim).await {
             Ok(injected) => injected,
             Err(reason) => return Injection::Skipped(reason),
         };
@@ -44,8 +54,8 @@ impl Clients {
         Injection::Installed(evidence)
     }
 
-    pub(super) async fn kill(&self, fault: &ClientFault) -> Injection {
-        match self.inject(ProgramFault::Kill, fault).await {
+    pub(super) async fn kill(&self, victim: Victim<'_>) -> Injection {
+        match self.inject(ProgramFault::Kill, victim).await {
             Ok((hit, evidence)) => match wait_until(&hit, |_| false).await {
                 Some(_) => Injection::Installed(evidence),
                 None => Injection::Indeterminate("the client still runs after SIGKILL".to_owned(), evidence),
@@ -69,9 +79,15 @@ impl Clients {
         }
     }
 
-    async fn inject(&self, kind: ProgramFault, fault: &ClientFault) -> Result<(Hit, Json), String> {
-        let hit =
-            self.programs.inject(kind, fault.during.as_deref(), fault.choice.into(), SEARCH_TIME).await?;
+    async fn inject(&self, kind: ProgramFault, victim: Victim<'_>) -> Result<(Hit, Json), String> {
+        let hit = match victim {
+            Victim::Drawn(fault) => {
+                self.programs.inject(kind, fault.during.as_deref(), fault.choice.into(), SEARCH_TIME).await?
+            }
+            Victim::Caller { thread, threads } => {
+                self.programs.inject_into(kind, thread, threads).ok_or("the program of the call has ended")?
+            }
+        };
         let Hit { process, pid, operation, holds_lock, .. } = &hit;
         let evidence =
             json!({"process": process, "pid": pid, "operation": operation, "holds_lock": holds_lock});

@@ -63,7 +63,10 @@ impl FaultRunner {
             }
             *self.waiting.lock().unwrap_or_else(PoisonError::into_inner) = pacer.waiting();
             match load {
-                Some(load) => load.needs_load.store(pacer.needs_load(now), Relaxed),
+                Some(load) => {
+                    load.needs_load.store(pacer.needs_load(now), Relaxed);
+                    load.is_stuck.store(pacer.is_stuck(now), Relaxed);
+                }
                 None if running.tasks.is_empty() && pacer.next_due().is_none() => break,
                 None => {}
             }

@@ -5,7 +5,13 @@ use results::nemesis::events::{Action, FaultEvent, Payload};
 use serde_json::{Value as Json, json};
 
 use crate::faults::fault::Fault;
+use crate::faults::schedule::Step;
 use crate::recorder::Recorder;
+
+/// The key in a fault's evidence for the point at which it struck.
+pub(crate) const POINT: &str = "trigger";
+/// The name of the kill that `@restart` begins with. It must not count as the requested fault.
+pub(super) const RESTART: &str = "restart";
 
 /// Records an event that has no outcome or evidence.
 pub(crate) fn record_event<T: Payload>(recorder: &Recorder, event: &T) {
@@ -48,6 +54,16 @@ pub(super) fn describe(id: u64, action: Action, fault: &Fault) -> FaultEvent {
         _ => {}
     }
     event
+}
+
+/// Describes what a step does to bring its point about.
+pub(super) fn prelude_event(step: &Step, action: Action, nodes: &[String]) -> FaultEvent {
+    FaultEvent {
+        id: Some(step.id as i64),
+        action: Some(action),
+        nodes: Some(Some(nodes.to_vec())),
+        ..FaultEvent::default()
+    }
 }
 
 /// Restricts `nodes` to those in the evidence. The others were already down or affected by an earlier fault.

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::events::{POINT, RESTART, prelude_event};
 use super::expected_crashes::CrashScope;
 use super::outcome::{Answers, Healing, Injection};
 use super::{FaultRunner, NO_PRIMARY, selection};
@@ -24,11 +25,8 @@ use crate::faults::{Fault, Schedule, Step};
 
 /// The file of a run that says how often each server made each kind of call during the load.
 pub(crate) const FILE_OPERATIONS: &str = "file-operations.json";
-/// The keys in a fault's evidence for the point at which it struck, and for the call there.
-pub(crate) const POINT: &str = "trigger";
+/// The key in a fault's evidence for the file operation at which it struck.
 pub(crate) const CALL: &str = "call";
-/// The name of the kill that `@restart` begins with. It must not count as the requested fault.
-const RESTART: &str = "restart";
 /// The servers then stay down for this part of the step, so that they have something to catch up on.
 const DOWN_PART: u64 = 2;
 /// A step at the first start delays the load, so by default it waits only this long after the server is ready.
@@ -77,7 +75,7 @@ impl FaultRunner {
                 let (outcome, evidence) =
                     started.unwrap_or(Healing::done(json!({"starting": true}))).into_record();
                 if point.since == Since::Restart {
-                    self.note(RESTART, &restart_event(step, Action::Heal, &nodes), outcome, evidence);
+                    self.note(RESTART, &prelude_event(step, Action::Heal, &nodes), outcome, evidence);
                 }
                 if found.is_none() {
                     self.note_ready(&nodes).await;
@@ -160,7 +158,7 @@ impl FaultRunner {
         };
         self.note(
             RESTART,
-            &FaultEvent { began, ..restart_event(step, Action::Install, nodes) },
+            &FaultEvent { began, ..prelude_event(step, Action::Install, nodes) },
             outcome,
             evidence,
         );
@@ -174,7 +172,7 @@ impl FaultRunner {
         // A later call would pass for one of the restart.
         self.watch_files(nodes, FileTask::Resolve(Some(id), Fate::Proceed)).await;
         let (outcome, evidence) = processes.restart(id).await.into_record();
-        self.note(RESTART, &restart_event(step, Action::Heal, nodes), outcome, evidence);
+        self.note(RESTART, &prelude_event(step, Action::Heal, nodes), outcome, evidence);
         Err(reason)
     }
 
@@ -255,15 +253,6 @@ impl FaultRunner {
     async fn watch_files(&self, nodes: &[String], task: FileTask) -> Answers {
         let answers = nodes.iter().map(|name| self.cluster.perform(name, Task::Files(task.clone())));
         futures_all(answers).await.into_iter().collect()
-    }
-}
-
-fn restart_event(step: &Step, action: Action, nodes: &[String]) -> FaultEvent {
-    FaultEvent {
-        id: Some(step.id as i64),
-        action: Some(action),
-        nodes: Some(Some(nodes.to_vec())),
-        ..FaultEvent::default()
     }
 }
 

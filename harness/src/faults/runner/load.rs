@@ -15,6 +15,18 @@ pub(crate) struct LoadStatus {
     served: AtomicU64,
     pub(super) has_refused: AtomicBool,
     pub(super) needs_load: AtomicBool,
+    pub(super) is_stuck: AtomicBool,
+    /// The number of steps that want no load.
+    idle_steps: AtomicU64,
+}
+
+/// The clients send nothing until this is dropped.
+pub(super) struct Idle<'a>(&'a LoadStatus);
+
+impl Drop for Idle<'_> {
+    fn drop(&mut self) {
+        self.0.idle_steps.fetch_sub(1, Relaxed);
+    }
 }
 
 impl LoadStatus {
@@ -25,6 +37,8 @@ impl LoadStatus {
             served: AtomicU64::new(0),
             has_refused: AtomicBool::new(false),
             needs_load: AtomicBool::new(false),
+            is_stuck: AtomicBool::new(false),
+            idle_steps: AtomicU64::new(0),
         }
     }
 
@@ -41,6 +55,20 @@ impl LoadStatus {
     /// Returns whether the load must continue past its time limit.
     pub(crate) fn needs_load(&self) -> bool {
         self.needs_load.load(Relaxed)
+    }
+
+    /// Returns whether the load may end early, because its next trial waits for a recovery that is overdue.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.is_stuck.load(Relaxed)
+    }
+
+    pub(super) fn hold_back(&self) -> Idle<'_> {
+        self.idle_steps.fetch_add(1, Relaxed);
+        Idle(self)
+    }
+
+    pub(crate) fn is_held_back(&self) -> bool {
+        self.idle_steps.load(Relaxed) > 0
     }
 
     /// Returns whether an operation has succeeded that was invoked at `time` of the run, or later.

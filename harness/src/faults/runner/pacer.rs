@@ -164,7 +164,9 @@ impl Pacer {
     pub(super) fn calm(&self, now: Duration) -> Option<Duration> {
         let until_due = match self.next_due() {
             None => Duration::ZERO,
-            Some(due) if self.pacing.requires_every_step => due.saturating_sub(now),
+            Some(due) if self.pending.front().is_some_and(|step| self.keeps_its_time(step)) => {
+                due.saturating_sub(now)
+            }
             Some(_) => Duration::MAX,
         };
         self.running.is_empty().then_some(until_due)
@@ -269,9 +271,7 @@ impl Pacer {
             Readiness::Overdue | Readiness::Failed => return false,
             Readiness::Working | Readiness::Awaited => {}
         }
-        let last_healed = self.healed.values().map(|healed| healed.at).max().unwrap_or_default();
-        let unavailable = now.saturating_sub(last_healed.max(uptime.last_success()));
-        if self.running.is_empty() && unavailable >= self.pacing.recovery_limit {
+        if self.is_service_overdue(now) {
             return false;
         }
         // A step that is scheduled to outlast the load is healed when the load ends.
@@ -281,12 +281,36 @@ impl Pacer {
         if self.running.iter().any(outlasts) {
             return false;
         }
-        // A point that the end of the load cuts off would seem not to occur.
-        let awaits_point = |step: &Step| step.optional && step.file_point().is_some();
+        // A point that the end of the load cuts off would seem not to occur, and a trial would be too short.
+        let must_end = |step: &Step| step.optional && (step.has_point() || step.awaits_recovery);
         self.running.iter().chain(&self.pending).any(|step| self.is_required(step))
-            || self.running.iter().any(awaits_point)
+            || self.running.iter().any(must_end)
             || self.required_healed_at.is_some_and(|at| !uptime.has_served_since(at))
             || self.pacing.limits_downtime && !uptime.is_mostly_up()
+    }
+
+    fn is_service_overdue(&self, now: Duration) -> bool {
+        let last_healed = self.healed.values().map(|healed| healed.at).max().unwrap_or_default();
+        let last_success = self.uptime.as_ref().map_or(now, Uptime::last_success);
+        let unavailable = now.saturating_sub(last_healed.max(last_success));
+        self.running.is_empty() && unavailable >= self.pacing.recovery_limit
+    }
+
+    /// Returns whether the next step waits for a recovery that is overdue.
+    pub(super) fn is_stuck(&self, now: Duration) -> bool {
+        let is_waiting =
+            self.waiting.is_some() && self.pending.front().is_some_and(|step| step.awaits_recovery);
+        is_waiting
+            && match self.parts {
+                Readiness::Testing => false,
+                Readiness::Overdue | Readiness::Failed => true,
+                Readiness::Working | Readiness::Awaited => self.is_service_overdue(now),
+            }
+    }
+
+    /// Returns whether the step begins without waiting for the parts.
+    fn keeps_its_time(&self, step: &Step) -> bool {
+        self.pacing.requires_every_step && !step.awaits_recovery
     }
 
     pub(super) fn waiting(&self) -> Option<Wait> {
@@ -358,7 +382,7 @@ impl Pacer {
             Readiness::Awaited => {
                 let aims_at_recovery = awaits_event(step) && !matches!(step.after, Some(Trigger::Job(_)));
                 let could_cure = self.running.is_empty() || step.fault.brings_down();
-                !self.pacing.requires_every_step && !aims_at_recovery && could_cure
+                !self.keeps_its_time(step) && !aims_at_recovery && could_cure
             }
         }
     }
@@ -410,7 +434,7 @@ impl Pacer {
 /// Returns whether the step targets an event, such as an election or a restart, that is over once the
 /// system is available.
 fn awaits_event(step: &Step) -> bool {
-    step.after.is_some() && step.file_point().is_none() || selects_recovering(step)
+    step.after.is_some() && !step.has_point() && !step.awaits_recovery || selects_recovering(step)
 }
 
 /// No failover can end the outage that such a fault causes.

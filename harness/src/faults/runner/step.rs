@@ -26,13 +26,26 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const WORKER_START: Duration = Duration::from_secs(10);
 
 impl FaultRunner {
-    /// Injects a fault, holds it for its duration and heals it.
+    /// Performs a step, with the load held back if it asks for that.
     pub(super) async fn run_step(
         &self,
-        mut step: Step,
+        step: Step,
         waited: Duration,
-        mut stop: watch::Receiver<bool>,
+        stop: watch::Receiver<bool>,
     ) -> StepEnd {
+        let Some(_idle) = self.load.get().filter(|_| step.idle_ms > 0).map(|load| load.hold_back()) else {
+            return self.run_fault(step, waited, stop).await;
+        };
+        let margin = Duration::from_millis(step.idle_ms);
+        let mut stopped = stop.clone();
+        let _ = tokio::time::timeout(margin, stopped.wait_for(|stop| *stop)).await;
+        let end = self.run_fault(step, waited, stop).await;
+        let _ = tokio::time::timeout(margin, stopped.wait_for(|stop| *stop)).await;
+        end
+    }
+
+    /// Injects a fault, holds it for its duration and heals it.
+    async fn run_fault(&self, mut step: Step, waited: Duration, mut stop: watch::Receiver<bool>) -> StepEnd {
         let turn =
             OptionFuture::from(self.turns.as_ref().map(|turns| turns.take(&self.cluster, &mut stop))).await;
         if let Some(Err(obstacle)) = &turn {
@@ -43,6 +56,7 @@ impl FaultRunner {
         let mut end = Instant::now() + Duration::from_millis(step.for_ms);
         let (mut seen_at, mut caught) = (None, None);
         let mut held_job = None;
+        let mut held_call = None;
         if let Some(point) = step.file_point().cloned() {
             match self.catch(&mut step, &point, &stop).await {
                 Ok(server) => caught = Some(server),
@@ -53,11 +67,24 @@ impl FaultRunner {
             }
             // The pacer makes the next step wait for this one.
             end = Instant::now() + Duration::from_millis(step.for_ms);
+        } else if let Some(point) = step.call_point().cloned() {
+            match self.catch_call(&mut step, &point, &stop).await {
+                Ok(call) => held_call = Some(call),
+                Err(skipped) => {
+                    self.report_install(&step, &step.fault, skipped, None);
+                    return StepEnd::WithoutEffect;
+                }
+            }
+            end = Instant::now() + Duration::from_millis(step.for_ms);
         } else if let Some(trigger) = &step.after {
             let triggered = async {
                 triggers::wait_for(&self.cluster, &*self.link_faults.links, trigger).await;
                 if let Trigger::Job(point) = trigger {
                     held_job = self.jobs.catch(*point, step.fault.nodes().unwrap_or_default()).await;
+                }
+                if *trigger == Trigger::Lock {
+                    let holder = triggers::holder(&self.parts).await;
+                    triggers::aim_at_client(&mut step.fault, holder, &self.cluster);
                 }
                 seen_at = Some(Instant::now());
                 if step.delay_ms > 0 {
@@ -76,7 +103,7 @@ impl FaultRunner {
                 self.report_install(&step, &step.fault, Injection::Skipped(reason), None);
                 return StepEnd::WithoutEffect;
             }
-            if awaits_job {
+            if awaits_job || *trigger == Trigger::Lock {
                 end = Instant::now() + Duration::from_millis(step.for_ms);
             }
         }
@@ -87,7 +114,16 @@ impl FaultRunner {
         );
         let replaced = self.primaries_to_replace(&step).await;
         let half = end - Duration::from_millis(step.for_ms / 2);
-        let (fault, mut injection, began) = self.inject_with_retries(half, &step, &stop).await;
+        let now = self.recorder.now();
+        let at_call =
+            OptionFuture::from(held_call.as_ref().map(|call| self.inject_at_call(&step, call))).await;
+        let (fault, mut injection, began) = match at_call.flatten() {
+            Some(injection) => (step.fault.clone(), injection, Some(now)),
+            None => self.inject_with_retries(half, &step, &stop).await,
+        };
+        if let Some(call) = held_call {
+            self.release_call(&step, &fault, call, &mut injection).await;
+        }
         if let Some(caught) = caught {
             self.release(&step, caught, &mut injection).await;
         }
@@ -144,7 +180,10 @@ impl FaultRunner {
         }
         self.show_change(&step, Some("healing"));
         let healing_began = self.recorder.now();
-        let mut healing = self.heal(step.id, &fault).await;
+        let mut healing = match step.acts_on_one_call() {
+            true => self.heal_call(step.id).await,
+            false => self.heal(step.id, &fault).await,
+        };
         self.heal_files(&step, &fault, &mut healing).await;
         if again > 0 {
             healing.evidence["killed_again"] = json!(again);

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use machines::nodes::links::{LinkActivity, Links};
 use machines::nodes::{Answer, Cluster, Task};
+use network::{Partition, client_name};
 use tokio::time::Instant;
 
+use super::parts::Parts;
 use super::selection;
-use crate::faults::Trigger;
+use crate::faults::{Fault, PartitionKind, Trigger};
 
 /// How often the server logs are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -26,13 +28,35 @@ pub(super) async fn wait_for(cluster: &Cluster, links: &dyn Links, trigger: &Tri
         }
         Trigger::Recovery => cluster.next_start().await,
         Trigger::Logged(text) => logged(cluster, text).await,
-        // `file_points` and `job_gate` wait for these, because they must also release the server.
-        Trigger::File(_) | Trigger::Job(_) => {}
+        // `file_points`, `call_points` and `job_gate` wait for these, because they must also release the server.
+        Trigger::File(_) | Trigger::Call(_) | Trigger::Job(_) => {}
+        // `holder` waits for it, and names the client.
+        Trigger::Lock => {}
         Trigger::Connection => watch(links, |before, now| now.connections > before.connections).await,
         Trigger::Transfer(size) => {
             let is_large = |(before, now): (&u64, &u64)| now - before >= size.get();
             watch(links, |before, now| before.bytes.iter().zip(&now.bytes).any(is_large)).await;
         }
+    }
+}
+
+/// Waits until a client holds a lock, and returns its thread.
+pub(super) async fn holder(parts: &Parts) -> u32 {
+    loop {
+        if let Some(thread) = parts.work().holder() {
+            return thread;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Makes a partition of one client cut off this one.
+pub(super) fn aim_at_client(fault: &mut Fault, thread: u32, cluster: &Cluster) {
+    if let Fault::Partition { kind, grudge } = fault
+        && kind == PartitionKind::OneClient.name()
+    {
+        let nodes = Vec::from_iter(cluster.names().iter().map(String::as_str));
+        *grudge = Some(Partition::between(&nodes, &[&client_name(thread)]));
     }
 }
 

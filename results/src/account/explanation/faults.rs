@@ -6,7 +6,9 @@ use super::record::Record;
 use super::{RelatedFault, Relation};
 use crate::record::fault_classes::{Class, Effect};
 use crate::record::nemesis::active::FAULT_LOOKBACK;
+use crate::record::nemesis::network_call::CaughtCall;
 use crate::record::nemesis::{Attempt, Outcome};
+use crate::text::visible;
 use crate::text::words::{counted, distinct, list, moment};
 
 const MAX_FAULTS: usize = 20;
@@ -185,7 +187,9 @@ pub(super) fn label(record: &Record<'_>, attempt: &Attempt) -> String {
     let verb = if attempt.class == "partition" { " cut off" } else { "" };
     let nodes = affected(record, attempt, 2 * MAX_NODES).map(|nodes| format!(": {nodes}{verb}"));
     let doubt = if attempt.outcome == Outcome::Indeterminate { " (indeterminate)" } else { "" };
+    let call = CaughtCall::of(attempt).map(|call| format!(", {}", visible(&call.to_string())));
     record.shown(&format!("{}{}{doubt}", kind(attempt), nodes.unwrap_or_default()))
+        + &call.unwrap_or_default()
 }
 
 fn noun(record: &Record<'_>, attempt: &Attempt) -> String {

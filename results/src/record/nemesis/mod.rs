@@ -11,6 +11,7 @@
 pub(crate) mod active;
 mod changes;
 pub mod events;
+pub(crate) mod network_call;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

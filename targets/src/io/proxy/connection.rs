@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+use calls::{Fate, Gate, Side, Tap, Verdict};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep_until};
 
@@ -38,6 +39,9 @@ pub(super) struct Connection {
     link: Link,
     server: ServerEnd,
     rules: Vec<Arc<ActiveRule>>,
+    tap: Option<Tap>,
+    /// What a held call waits for.
+    gate: Option<Gate>,
     requests: Queue,
     replies: Queue,
     /// When the client stopped sending.
@@ -54,11 +58,18 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(link: Link, socket: Box<dyn Transport>, rules: Vec<Arc<ActiveRule>>) -> Self {
+    pub(super) fn new(
+        link: Link,
+        socket: Box<dyn Transport>,
+        rules: Vec<Arc<ActiveRule>>,
+        tap: Option<Tap>,
+    ) -> Self {
         Connection {
             link,
             server: ServerEnd::Open(socket),
             rules,
+            tap,
+            gate: None,
             requests: Queue::default(),
             replies: Queue::default(),
             closed_at: None,
@@ -164,10 +175,38 @@ impl Connection {
             }
         }
         holds.iter().for_each(|hold| hold.rule.count(link, if is_cut { blocked } else { delayed }));
-        match direction {
-            Direction::Request => self.requests.push(bytes, holds),
-            Direction::Reply => self.replies.push(bytes, holds),
+        self.queue(direction).push(bytes, holds);
+        self.show_to_tap(direction, bytes);
+    }
+
+    fn queue(&mut self, direction: Direction) -> &mut Queue {
+        if direction == Direction::Request { &mut self.requests } else { &mut self.replies }
+    }
+
+    /// Holds the call that a trap wants among the bytes which were just queued.
+    fn show_to_tap(&mut self, direction: Direction, bytes: &[u8]) {
+        let side = if direction == Direction::Request { Side::Caller } else { Side::Callee };
+        if let Some(Verdict::Hold { from, gate }) = self.tap.as_mut().map(|tap| tap.inspect(side, bytes)) {
+            self.release_call();
+            self.queue(direction).hold_call(bytes.len() - from);
+            self.gate = Some(gate);
         }
+    }
+
+    fn release_call(&mut self) {
+        self.gate = None;
+        self.requests.release_call();
+        self.replies.release_call();
+        self.wake();
+    }
+
+    /// Carries out the decision on a held call, once there is one.
+    fn poll_gate(&mut self, cx: &Context<'_>) {
+        let Some(fate) = self.gate.as_ref().and_then(|gate| gate.poll(cx.waker())) else { return };
+        if fate == Fate::Reset {
+            self.reset();
+        }
+        self.release_call();
     }
 
     /// Takes everything that the server has sent.
@@ -194,8 +233,10 @@ impl Connection {
         timer: &mut Timer,
     ) -> Poll<io::Result<()>> {
         self.reader.clone_from(cx.waker());
+        self.poll_gate(cx);
         if let ServerEnd::Open(socket) = &mut self.server
             && self.rules.is_empty()
+            && self.tap.is_none()
             && self.replies.is_empty()
         {
             return Pin::new(socket).poll_read(cx, buf);
@@ -226,7 +267,9 @@ impl Connection {
         self.writer.clone_from(cx.waker());
         let message = &bytes[..bytes.len().min(MAX_MESSAGE)];
         match &mut self.server {
-            ServerEnd::Open(socket) if self.rules.is_empty() && self.requests.is_empty() => {
+            ServerEnd::Open(socket)
+                if self.rules.is_empty() && self.tap.is_none() && self.requests.is_empty() =>
+            {
                 return Pin::new(socket).poll_write(cx, bytes);
             }
             ServerEnd::Reset => return Poll::Ready(Err(reset_error())),
@@ -246,6 +289,7 @@ impl Connection {
     /// Delivers the queued requests and then the end of the stream. Finishes when the socket is closed.
     fn poll_deliver(&mut self, cx: &mut Context<'_>, timer: &mut Timer) -> Poll<()> {
         self.deliverer.clone_from(cx.waker());
+        self.poll_gate(cx);
         if self.is_abandoned {
             self.receive(cx);
         }
@@ -329,7 +373,7 @@ impl Drop for ClientEnd {
         connection.is_abandoned = true;
         connection.replies = Queue::default();
         connection.stop_sending();
-        if connection.rules.is_empty() && !connection.is_delivering() {
+        if connection.rules.is_empty() && connection.gate.is_none() && !connection.is_delivering() {
             connection.end(ServerEnd::Closed(None));
         }
     }

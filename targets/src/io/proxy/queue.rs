@@ -52,6 +52,8 @@ pub(super) enum Front<'a> {
 pub(super) struct Queue {
     messages: VecDeque<(Bytes, Vec<Hold>)>,
     length: usize,
+    /// While a call is held, the number of bytes before it.
+    before_call: Option<usize>,
 }
 
 impl Queue {
@@ -68,9 +70,23 @@ impl Queue {
         self.messages.push_back((Bytes::copy_from_slice(bytes), holds));
     }
 
+    /// Holds the last bytes, and all later ones.
+    pub(super) fn hold_call(&mut self, bytes: usize) {
+        self.before_call = Some(self.length - bytes);
+    }
+
+    pub(super) fn release_call(&mut self) {
+        self.before_call = None;
+    }
+
     /// `closed_at` is the time at which the client closed the connection.
     pub(super) fn front(&self, closed_at: Option<Instant>) -> Front<'_> {
         let Some((bytes, holds)) = self.messages.front() else { return Front::Empty };
+        let bytes = match self.before_call {
+            Some(0) => return Front::Held(None),
+            Some(passing) => &bytes[..passing.min(bytes.len())],
+            None => bytes,
+        };
         let now = Instant::now();
         let due = holds.iter().try_fold(now, |latest, hold| match hold.until {
             Until::Time(time) => Some(latest.max(time)),
@@ -83,6 +99,7 @@ impl Queue {
     /// Removes the first bytes of the oldest message. Returns its holds if that was all of it.
     pub(super) fn advance(&mut self, length: usize) -> Vec<Hold> {
         self.length -= length;
+        self.before_call = self.before_call.map(|passing| passing - length);
         let finished = self.messages.pop_front_if(|(bytes, _)| {
             bytes.advance(length);
             bytes.is_empty()

@@ -5,6 +5,7 @@
 
 mod policy;
 mod rules;
+mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use calls::{Ends, Order, Report, Watch};
 use network::{CLIENTS, Partition};
 use results::nemesis::NO_EFFECT;
 use serde_json::json;
@@ -26,6 +28,7 @@ use crate::backend::{LinkCheck, LinkConditions, LinkError, Links};
 use crate::nodes::cluster::futures_all;
 use crate::nodes::links::ESCAPED;
 use policy::Policy;
+use watched::WatchedLinks;
 
 /// How long a change waits for agents that are being attached.
 const ATTACH_LIMIT: Duration = Duration::from_secs(20);
@@ -99,6 +102,7 @@ struct State {
     /// How traffic has escaped the current partition.
     escape: Option<String>,
     traffic: CutTraffic,
+    watched: WatchedLinks,
 }
 
 /// What the current partition has dropped between the probes.
@@ -144,7 +148,9 @@ impl ChangingLinks {
     /// Brings the rules up to date after a container or its agent has come or gone.
     pub(in crate::backend) async fn refresh(&self) {
         // An agent that fails is about to be replaced, which brings another call.
-        let _ = self.apply(&mut *self.state.lock().await).await;
+        let state = &mut *self.state.lock().await;
+        let _ = self.apply(state).await;
+        let _ = state.watched.update(&self.census.now()).await;
     }
 
     async fn apply(&self, state: &mut State) -> Result<Vec<Presence>, LinkError> {
@@ -360,6 +366,17 @@ impl Links for ChangingLinks {
         }
         Self::watch_traffic(state).await;
         Ok(LinkCheck { holds: found.holds(), evidence })
+    }
+
+    async fn watch_calls(&self, _: &Watch, links: BTreeSet<Ends>) -> Result<(), LinkError> {
+        self.await_agents(links.iter().map(|ends| ends.callee.as_str()).collect()).await;
+        let watched = &mut self.state.lock().await.watched;
+        watched.links = links;
+        watched.update(&self.census.now()).await
+    }
+
+    async fn order_calls(&self, order: &Order) -> Vec<Report> {
+        watched::give(order, &self.census.now()).await
     }
 
     async fn change_weather(&self, conditions: &LinkConditions) -> Result<LinkCheck, LinkError> {

@@ -123,7 +123,7 @@ pub(super) fn few_faults(scenario: &Scenario, moment: &Moment) -> Vec<Cut> {
             steps.windows(size).enumerate().map(|(at, window)| ((distance(window), at), window)),
         );
         // A hunt puts unrelated points into one run, and a loss may show only at its end.
-        let has_points = size == 1 && steps.iter().all(|step| step.file_point().is_some());
+        let has_points = size == 1 && steps.iter().all(Step::has_point);
         for ((_, at), window) in
             ranked.into_iter().take(if has_points { 2 * MAX_WINDOWS } else { MAX_WINDOWS })
         {

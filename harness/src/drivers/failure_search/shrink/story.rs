@@ -34,6 +34,9 @@ fn trigger(scenario: &Scenario, attempt: &Attempt) -> Option<String> {
             let when = if point.since == Since::FirstStart { " at its first start," } else { "" };
             return Some(format!("with a server stopped{when} {call}"));
         }
+        // The label of the fault names the call.
+        Trigger::Call(_) => return None,
+        Trigger::Lock => return Some("while a client holds the lock".to_owned()),
         Trigger::Connection => "a new connection".to_owned(),
         Trigger::Job(JobPoint::Start) => "the start of a job".to_owned(),
         Trigger::Job(JobPoint::End) => "the end of a job".to_owned(),

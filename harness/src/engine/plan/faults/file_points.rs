@@ -58,8 +58,8 @@ fn mistake(step: &Step) -> Option<String> {
         (Some(point), _) if step.delay_ms > 0 => {
             format!("step {}: the server waits at `{point}` for the fault; remove `delay_ms`", step.id)
         }
-        (None, _) if step.within_ms.is_some() => {
-            format!("step {}: `within_ms` needs a file operation in `after`", step.id)
+        (None, _) if step.within_ms.is_some() && !step.has_point() => {
+            format!("step {}: `within_ms` needs a file operation or a network call in `after`", step.id)
         }
         _ => return None,
     })

@@ -56,15 +56,18 @@ pub(super) fn validate(
     Ok(())
 }
 
-/// Rejects a trigger on jobs if no worker reports any.
-pub(super) fn validate_jobs(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
-    let mut triggers = schedule.steps.iter().filter_map(|step| step.after.as_ref());
-    match triggers.find(|trigger| matches!(trigger, Trigger::Job(_))) {
-        Some(trigger) if !cluster.has_jobs || cluster.backend().has_virtual_time() => {
-            Err(PlanError::Bad(format!("the trigger `{trigger}` needs the workload `jobs` and real workers")))
-        }
-        _ => Ok(()),
+/// Rejects a trigger on jobs if no worker reports any, and one on a lock if no client takes any.
+pub(super) fn validate_workload(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
+    let is_real = !cluster.backend().has_virtual_time();
+    for trigger in schedule.steps.iter().filter_map(|step| step.after.as_ref()) {
+        let needed = match trigger {
+            Trigger::Job(_) if !(cluster.has_jobs && is_real) => "the workload `jobs` and real workers",
+            Trigger::Lock if !(cluster.has_locks && is_real) => "a workload with locks, and real servers",
+            _ => continue,
+        };
+        return Err(PlanError::Bad(format!("the trigger `{trigger}` needs {needed}")));
     }
+    Ok(())
 }
 
 /// Rejects a trigger on links that the backend does not see, or that carry nothing.

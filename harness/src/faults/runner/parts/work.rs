@@ -96,6 +96,8 @@ struct Client {
     /// When its latest operation that was served began.
     served: Option<u64>,
     has_failed: bool,
+    /// When it got the lock that it has not released.
+    holds_since: Option<u64>,
 }
 
 struct Waiting {
@@ -141,6 +143,11 @@ impl Work {
         } else {
             client.has_failed = is_refusal(event);
             client.served = client.served.max((!client.has_failed).then_some(client.invoked_at));
+        }
+        match (event.event_type, event.f.as_str()) {
+            (EventType::Ok, "acquire") => client.holds_since = Some(event.time),
+            (EventType::Info, _) | (_, "release") | (EventType::Fail, "renew") => client.holds_since = None,
+            _ => {}
         }
         let invoked_at = client.invoked_at;
         if let Some(node) = event.node.as_ref().filter(|_| is_refusal(event)) {
@@ -294,6 +301,12 @@ impl Work {
         let is_idle = |client: &Client| client.invoked_at < time && !client.has_failed && now > time + SECOND;
         let is_unserved = |client: &Client| client.served.is_some_and(|served| served < time);
         self.clients.values().any(|client| is_unserved(client) && !is_idle(client))
+    }
+
+    /// Returns the client that was the last to get a lock which it still holds.
+    pub(in crate::faults::runner) fn holder(&self) -> Option<u32> {
+        let holders = self.clients.iter().filter_map(|(thread, client)| Some((client.holds_since?, *thread)));
+        holders.max().map(|(_, thread)| thread)
     }
 
     /// Returns when the latest change began that the node has served.

@@ -30,7 +30,7 @@ pub(super) fn are_linked(members: &[Presence], from: &str, to: &str) -> bool {
 
 /// Returns the addresses that packets of `name` have at the container `at`. A stopped container often gets its last
 /// addresses back, unless another has taken them.
-fn addresses(members: &[Presence], name: &str, at: usize) -> Result<Vec<IpAddr>, LinkError> {
+pub(super) fn addresses(members: &[Presence], name: &str, at: usize) -> Result<Vec<IpAddr>, LinkError> {
     if name == CLIENTS {
         let reason =
             "the clients connect through the agents, where no packet filter sees them; use network:cut";

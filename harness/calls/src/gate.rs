@@ -1,0 +1,58 @@
+//! The decision that held bytes wait for.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
+
+use serde::{Deserialize, Serialize};
+
+/// What becomes of a call that is held.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Fate {
+    /// The bytes arrive.
+    Pass,
+    /// They are lost, and both ends see a reset.
+    Reset,
+}
+
+/// Holds one direction of a connection until the nemesis has decided.
+#[derive(Clone, Default)]
+pub struct Gate(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    fate: Option<Fate>,
+    waiting: Vec<Waker>,
+}
+
+impl Gate {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn decided(fate: Fate) -> Self {
+        let gate = Gate::default();
+        gate.decide(fate);
+        gate
+    }
+
+    /// Returns the decision, if there is one yet.
+    pub fn fate(&self) -> Option<Fate> {
+        self.state().fate
+    }
+
+    /// Like [`Gate::fate`], and a later decision wakes the task.
+    pub fn poll(&self, waker: &Waker) -> Option<Fate> {
+        let mut state = self.state();
+        if !state.waiting.iter().any(|known| known.will_wake(waker)) {
+            state.waiting.push(waker.clone());
+        }
+        state.fate
+    }
+
+    pub(crate) fn decide(&self, fate: Fate) {
+        let mut state = self.state();
+        state.fate.get_or_insert(fate);
+        state.waiting.drain(..).for_each(Waker::wake);
+    }
+}

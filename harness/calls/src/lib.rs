@@ -1,0 +1,29 @@
+//! Names the calls in a TCP stream, and holds one of them for a fault. This crate is internal to Stormglass.
+//!
+//! It does no I/O. The switch, the proxy and the agents show the bytes of each connection to a [`Tap`], and do what
+//! its [`Verdict`] says. The nemesis gives [`Order`]s to the [`Watch`] that the taps belong to.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `point` | **start here**: the syntax of a point, such as `after:call(worker->broker: BLPOP)#2` |
+//! | `protocols` | where each call begins and each answer ends, and the names of calls |
+//! | `watch`, `tap` | the traps of a run; one connection |
+//! | `gate` | the decision that held bytes wait for |
+//! | `counts` | how often each call was made |
+
+mod counts;
+mod gate;
+mod point;
+mod protocols;
+mod tap;
+mod watch;
+
+pub use counts::{CallCount, Ends};
+pub use gate::{Fate, Gate};
+pub use point::{CallPoint, PointError, Prelude};
+pub use protocols::Opening;
+pub use tap::{Side, Tap, Verdict};
+pub use watch::{Caught, Order, Report, Trap, Watch};
+
+#[cfg(test)]
+mod tests;

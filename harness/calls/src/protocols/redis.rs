@@ -1,0 +1,162 @@
+//! Follows RESP2 and RESP3. A call is named by its command.
+
+use super::input::{Input, keep};
+use super::{Call, Protocol};
+
+/// Enough for a length, a command or the digest of a script.
+const KEPT_BYTES: usize = 48;
+const MAX_WORD: usize = 32;
+/// The digits of a script's digest that tell it from the others.
+const DIGEST_DIGITS: usize = 8;
+/// The first argument of these is a subcommand or the name of a function, and never a key.
+const WITH_SUBCOMMAND: [&str; 15] = [
+    "ACL", "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "FCALL", "FCALL_RO", "FUNCTION", "MEMORY", "OBJECT",
+    "PUBSUB", "SCRIPT", "SENTINEL", "XGROUP", "XINFO",
+];
+
+pub(super) fn begins(bytes: &[u8]) -> bool {
+    matches!(bytes, [b'*', b'1'..=b'9', b'0'..=b'9' | b'\r', ..])
+}
+
+/// One direction of the stream.
+#[derive(Default)]
+struct Frames {
+    /// The beginning of the current line or string.
+    kept: Vec<u8>,
+    /// The bytes that the current string still lacks, with its line end.
+    string_left: usize,
+    /// The values that the current frame still lacks.
+    values_left: usize,
+    /// The type of the current frame.
+    kind: u8,
+    /// The beginnings of its first two strings.
+    words: Vec<Vec<u8>>,
+}
+
+impl Frames {
+    /// Consumes one line or string, and returns whether that ends a frame.
+    fn advance(&mut self, input: &mut Input<'_>) -> Option<bool> {
+        let has_value = if self.string_left > 0 { self.read_string(input) } else { self.read_line(input)? };
+        self.values_left -= usize::from(has_value);
+        Some(has_value && self.values_left == 0)
+    }
+
+    fn read_string(&mut self, input: &mut Input<'_>) -> bool {
+        let piece = input.take(self.string_left);
+        self.string_left -= piece.len();
+        keep(&mut self.kept, piece, KEPT_BYTES);
+        if self.string_left > 0 {
+            return false;
+        }
+        if self.words.len() < 2 {
+            self.words.push(self.kept.trim_ascii_end().to_vec());
+        }
+        self.kept.clear();
+        true
+    }
+
+    fn read_line(&mut self, input: &mut Input<'_>) -> Option<bool> {
+        let piece = input.take_line();
+        keep(&mut self.kept, piece, KEPT_BYTES);
+        if !piece.ends_with(b"\n") {
+            return Some(false);
+        }
+        let (kind, text) = self.kept.trim_ascii_end().split_first()?;
+        if self.values_left == 0 {
+            self.values_left = 1;
+            self.kind = *kind;
+            self.words.clear();
+        }
+        let length = || Some(str::from_utf8(text).ok()?.parse::<u32>().ok()? as usize);
+        let elements = match kind {
+            b'$' | b'*' if text == b"-1" => 0,
+            b'$' | b'=' | b'!' => {
+                self.string_left = length()? + 2;
+                0
+            }
+            b'*' | b'~' | b'>' => length()?,
+            b'%' => 2 * length()?,
+            // Attributes precede the value that they describe.
+            b'|' => 2 * length()? + 1,
+            b'+' | b'-' | b':' | b'_' | b',' | b'#' | b'(' => 0,
+            _ => return None,
+        };
+        self.values_left = self.values_left.checked_add(elements)?;
+        self.kept.clear();
+        Some(self.string_left == 0)
+    }
+
+    /// Returns whether the frame is one that a server sends without a request.
+    fn is_unasked(&self, is_subscribed: bool) -> bool {
+        let first = self.words.first().map_or(&[][..], Vec::as_slice);
+        match self.kind {
+            b'>' => !first.ends_with(b"subscribe"),
+            b'*' => is_subscribed && first.ends_with(b"message"),
+            _ => false,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Redis {
+    requests: Frames,
+    answers: Frames,
+    unanswered: usize,
+    is_subscribed: bool,
+    previous: String,
+}
+
+fn word(bytes: &[u8]) -> Option<String> {
+    let is_plain = bytes.iter().all(|byte| byte.is_ascii_alphabetic() || b"._-".contains(byte));
+    let is_short = (1..=MAX_WORD).contains(&bytes.len());
+    (is_plain && is_short).then(|| String::from_utf8_lossy(bytes).to_ascii_uppercase())
+}
+
+impl Redis {
+    fn name(&mut self) -> Option<String> {
+        let command = word(self.requests.words.first()?)?;
+        let argument = self.requests.words.get(1).map_or(&[][..], Vec::as_slice);
+        let detail = match command.as_str() {
+            "EVALSHA" | "EVALSHA_RO" => {
+                let digits = argument.get(..DIGEST_DIGITS).filter(|it| it.iter().all(u8::is_ascii_hexdigit));
+                digits.map(|digits| String::from_utf8_lossy(digits).into_owned())
+            }
+            // Every transaction ends alike.
+            "EXEC" if !self.previous.is_empty() => Some(format!("after {}", self.previous)),
+            command if WITH_SUBCOMMAND.contains(&command) => word(argument),
+            _ => None,
+        };
+        self.is_subscribed |= command.ends_with("SUBSCRIBE");
+        self.previous.clone_from(&command);
+        Some(detail.map(|detail| format!("{command} {detail}")).unwrap_or(command))
+    }
+}
+
+impl Protocol for Redis {
+    fn requests(&mut self, bytes: &[u8]) -> Option<Vec<Call>> {
+        let mut input = Input::new(bytes);
+        let mut calls = Vec::new();
+        let mut start = 0;
+        while !input.is_empty() {
+            if self.requests.advance(&mut input)? {
+                calls.push(Call { name: self.name()?, start, answers_ahead: self.unanswered });
+                self.unanswered += 1;
+                start = input.at;
+            }
+        }
+        Some(calls)
+    }
+
+    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<usize>> {
+        let mut input = Input::new(bytes);
+        let mut ends = Vec::new();
+        while !input.is_empty() {
+            if self.answers.advance(&mut input)? && !self.answers.is_unasked(self.is_subscribed) {
+                // A subscription to several channels has several answers.
+                self.unanswered = self.unanswered.saturating_sub(1);
+                ends.push(input.at);
+            }
+        }
+        Some(ends)
+    }
+}

@@ -1,0 +1,245 @@
+//! Holds a network call, so that a fault strikes exactly there.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use calls::{CallPoint, Caught, Ends, Fate, Order, Prelude, Report, Trap, Watch};
+use network::client_number;
+use results::internal::{CaughtCall, NETWORK_CALL};
+use results::nemesis::events::{Action, EventOutcome, FaultEvent};
+use serde_json::{Value as Json, json};
+use targets::proxy::Proxy;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::FaultRunner;
+use super::clients::Victim;
+use super::events::{POINT, RESTART, prelude_event};
+use super::outcome::{Healing, Injection};
+use crate::faults::call_links::{CallLinks, is_of_client};
+use crate::faults::kinds::network::RESET;
+use crate::faults::{Fault, NodeSelector, Step, Trigger};
+
+/// The file of a run that says how often each call was made during the load.
+pub(crate) const NETWORK_CALLS: &str = "network-calls.json";
+/// The name of the resets that `@reconnect` begins with. They must not count as the requested fault.
+const RECONNECT: &str = "reconnect";
+/// Only the fault waits for this. The call is held at once.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+#[derive(Default)]
+pub(super) struct CallPoints {
+    /// That of the switch and the proxy. Each agent has its own.
+    watch: Watch,
+    /// Unset if the run watches no calls.
+    links: OnceLock<CallLinks>,
+    /// Why the calls between roles cannot be seen.
+    obstacle: OnceLock<String>,
+}
+
+impl FaultRunner {
+    /// Begins to watch calls. Connections that are older may have no names.
+    pub(crate) async fn watch_calls(&self, links: CallLinks, proxy: Option<&Proxy>) {
+        let CallPoints { watch, obstacle, .. } = &self.call_points;
+        if let Some(proxy) = proxy {
+            let nodes = links.nodes.clone();
+            proxy.watch_calls(watch.clone(), move |link| {
+                Some(Ends {
+                    caller: network::client_name(link.client),
+                    callee: nodes.get(link.server?)?.clone(),
+                })
+            });
+        }
+        let between_roles = links.between_roles();
+        if !between_roles.is_empty()
+            && let Err(error) = self.link_faults.links.watch_calls(watch, between_roles).await
+        {
+            obstacle.get_or_init(|| format!("the calls between roles cannot be seen: {}", error.reason()));
+        }
+        self.call_points.links.get_or_init(|| links);
+    }
+
+    /// Gives an order to every watch, and joins their reports.
+    async fn order(&self, order: Order) -> Report {
+        let mut joined = self.call_points.watch.perform(&order);
+        for report in self.link_faults.links.order_calls(&order).await {
+            joined.caught = joined.caught.or(report.caught);
+            joined.resets += report.resets;
+            joined.counts.extend(report.counts);
+        }
+        joined
+    }
+
+    /// Waits until a call reaches the point, and aims the step's fault at it. The error skips the step.
+    pub(super) async fn catch_call(
+        &self,
+        step: &mut Step,
+        point: &CallPoint,
+        stop: &watch::Receiver<bool>,
+    ) -> Result<Caught, Injection> {
+        let links = self.call_points.links.get_or_init(CallLinks::default);
+        let mut trap = Trap { point: point.clone(), links: links.of_step(step, point) };
+        if let Some(obstacle) =
+            self.call_points.obstacle.get().filter(|_| !trap.links.iter().any(is_of_client))
+        {
+            return Err(Injection::Refused(obstacle.clone()));
+        }
+        if point.prelude == Prelude::Restart {
+            self.restart_caller(step, &mut trap).await?;
+        }
+        let caught = self.await_call(step, &trap, stop).await.ok_or_else(|| {
+            Injection::Skipped(format!(
+                "the trigger `{point}` did not occur; {NETWORK_CALLS} lists the calls"
+            ))
+        })?;
+        aim(step, &caught.ends, links);
+        if point.name.is_empty() {
+            self.name_point(step.id, point, &caught);
+        }
+        let is_on_client = matches!(step.fault, Fault::KillClient(_) | Fault::PauseClient(_));
+        if !is_on_client && !step.fault.mechanism().strikes_waiting_server() {
+            self.order(Order::Resolve(step.id, Fate::Pass)).await;
+        }
+        Ok(caught)
+    }
+
+    async fn await_call(&self, step: &Step, trap: &Trap, stop: &watch::Receiver<bool>) -> Option<Caught> {
+        let within = step.within_ms.map_or(Duration::MAX, Duration::from_millis);
+        let began = self.recorder.now();
+        let since = Instant::now();
+        let caught = loop {
+            let caught = self.order(Order::Arm(step.id, trap.clone())).await.caught;
+            if caught.is_some() || since.elapsed() >= within || *stop.borrow() {
+                break caught;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        };
+        let last = match &caught {
+            Some(caught) => Order::Keep(step.id, caught.ends.clone()),
+            None => Order::Resolve(step.id, Fate::Pass),
+        };
+        let resets = self.order(last).await.resets;
+        if resets > 0 {
+            let mut callees = self.cluster.names().to_vec();
+            callees.retain(|node| trap.links.iter().any(|ends| ends.callee == *node));
+            let injection = Injection::Installed(json!({"connections_reset": resets}));
+            self.note_prelude(RECONNECT, step, &callees, began, injection);
+        }
+        caught
+    }
+
+    /// Crashes one caller, and narrows the trap to it. Its restart policy starts it again.
+    async fn restart_caller(&self, step: &Step, trap: &mut Trap) -> Result<(), Injection> {
+        trap.links.retain(|ends| self.restarts.has_policy(&ends.caller));
+        let chosen = trap.links.iter().nth(step.seed() as usize % trap.links.len().max(1));
+        let callers = Vec::from_iter(chosen.map(|ends| ends.caller.clone()));
+        trap.links.retain(|ends| callers.contains(&ends.caller));
+        let began = self.recorder.now();
+        let injection = self.restarts.crash(step.id, &callers).await;
+        if injection.is_skipped() {
+            return Err(injection);
+        }
+        self.note_prelude(RESTART, step, &callers, began, injection);
+        Ok(())
+    }
+
+    fn note_prelude(&self, name: &str, step: &Step, nodes: &[String], began: u64, injection: Injection) {
+        let (outcome, evidence) = injection.into_record();
+        let install = FaultEvent { began: Some(began), ..prelude_event(step, Action::Install, nodes) };
+        self.note(name, &install, outcome, evidence);
+        let heal = prelude_event(step, Action::Heal, nodes);
+        self.note(name, &heal, EventOutcome::Healed, json!({"nothing_to_undo": true}));
+    }
+
+    /// Lets a replay wait for the same call as a step that took any.
+    fn name_point(&self, id: u64, point: &CallPoint, caught: &Caught) {
+        if let Some(step) = self.begun().iter_mut().rfind(|step| step.id == id) {
+            let named = CallPoint { name: caught.call.clone(), occurrence: 1, ..point.clone() };
+            step.after = Some(Trigger::Call(named));
+        }
+    }
+
+    /// Injects a fault that acts on the held call or on its client. Returns `None` for any other.
+    pub(super) async fn inject_at_call(&self, step: &Step, caught: &Caught) -> Option<Injection> {
+        let victim = || {
+            let thread = client_number(&caught.ends.caller)?;
+            Some(Victim::Caller { thread, threads: self.call_points.links.get()?.clients })
+        };
+        let (order, effect) = match &step.fault {
+            Fault::KillClient(_) => return Some(self.clients.kill(victim()?).await),
+            Fault::PauseClient(_) => return Some(self.clients.pause(step.id, victim()?).await),
+            _ if !step.acts_on_one_call() => return None,
+            fault if fault.kind() == RESET => (Order::Resolve(step.id, Fate::Reset), "connections_reset"),
+            _ => (Order::Keep(step.id, caught.ends.clone()), "calls_held"),
+        };
+        Some(match self.order(order).await.caught {
+            Some(_) => Injection::Installed(json!({ effect: 1 })),
+            None => Injection::Skipped(format!("{} ended while the call was held", caught.ends.callee)),
+        })
+    }
+
+    /// Lets the call go on unless the fault is to hold it, and adds it to the evidence.
+    pub(super) async fn release_call(
+        &self,
+        step: &Step,
+        fault: &Fault,
+        caught: Caught,
+        injection: &mut Injection,
+    ) {
+        let Ends { caller, callee } = caught.ends;
+        let is_end = |node: &String| *node == caller || *node == callee;
+        let stops_node = fault.brings_down() && fault.nodes().unwrap_or_default().iter().any(is_end);
+        // The kernel would still deliver what a dead process has sent.
+        let is_lost = !injection.is_skipped() && (stops_node || matches!(fault, Fault::KillClient(_)));
+        if !step.acts_on_one_call() {
+            self.order(Order::Resolve(step.id, if is_lost { Fate::Reset } else { Fate::Pass })).await;
+        }
+        if let (Some(point), Injection::Installed(Json::Object(evidence))) = (step.call_point(), injection) {
+            let call = CaughtCall { caller, callee, name: caught.call, was_answered: point.is_after };
+            evidence.insert(POINT.to_owned(), json!(point));
+            evidence.insert(NETWORK_CALL.to_owned(), json!(call));
+        }
+    }
+
+    /// Heals a fault that acts on one call.
+    pub(super) async fn heal_call(&self, id: u64) -> Healing {
+        let released = self.order(Order::Resolve(id, Fate::Pass)).await.caught;
+        Healing::done(json!({"calls_released": u8::from(released.is_some())}))
+    }
+
+    /// Drops the counts of the deployment, since no fault can strike there.
+    pub(super) async fn count_network_calls(&self) {
+        if self.call_points.links.get().is_some() {
+            self.order(Order::TakeCounts).await;
+        }
+    }
+
+    /// Writes the counts once, if the run watches calls. The verdict does not depend on this file.
+    pub(crate) async fn store_network_calls(&self) {
+        let path = self.recorder.beside(NETWORK_CALLS);
+        if self.call_points.links.get().is_none() || !self.recorder.is_stored() || path.exists() {
+            return;
+        }
+        let counts = json!(self.order(Order::TakeCounts).await.counts);
+        if let Err(error) = std::fs::write(path, format!("{counts:#}\n")) {
+            tracing::warn!(%error, "cannot write {NETWORK_CALLS}");
+        }
+    }
+}
+
+/// Gives the fault the node of the call, if it is for one node or for one call.
+fn aim(step: &mut Step, ends: &Ends, links: &CallLinks) {
+    let is_for_one = step.acts_on_one_call() || step.fault.selector() == Some(NodeSelector::One);
+    let exposed = links.exposed_to(step);
+    if let Some(node) =
+        [&ends.caller, &ends.callee].into_iter().find(|end| is_for_one && exposed.contains(end))
+    {
+        step.fault = step.fault.clone().on(vec![node.clone()]);
+    }
+    if let Fault::Network { kind, conditions, .. } = &step.fault
+        && step.acts_on_one_call()
+    {
+        let held_ms = conditions.delay.map_or(step.for_ms, |delay| delay.mean_us / 1000);
+        step.for_ms = if kind == RESET { 0 } else { held_ms };
+    }
+}
