@@ -1,0 +1,1 @@
+../../common/npm/packages.mjs
