@@ -2,46 +2,64 @@
 
 import "./campaign.css";
 import "./hunt.css";
-import {count, el, plural, table} from "./dom.js";
+import {el, plural, table} from "./dom.js";
 import {banner, card, commandBox, knownEntries, linkButton} from "./widgets.js";
 
-/** @typedef {{fingerprint: string, folder: ?string}} Weaker */
-/** @typedef {{fingerprint: string, sentence: string, remark: ?string, sign: string, caveat: ?string, entries: ?string, frequency: string, shrunk: ?string, rerun: string, folder: ?string, also: Weaker[]}} Finding */
+/** @typedef {{title: string, fingerprint: string, runs: number, folder: ?string}} Related */
+/** @typedef {{title: string, fingerprint: string, sentence: string, remark: ?string, sign: string, caveat: ?string, entries: ?string, frequency: string, shrunk: ?string, rerun: string, folder: ?string, also: Related[]}} Finding */
 /** @typedef {{runs: number, faults: number, operations: number, failed: number}} Cell */
 /**
- * @typedef {{title: string, exit_code: number, command: string, seed: string, effort: string, speed: ?string, points: ?string, remarks: string[], doubt: ?string, findings: Finding[],
+ * @typedef {{title: string, exit_code: number, command: string, seed: string, effort: string, speed: ?string, coverage: string[], remarks: string[], doubt: ?string, findings: Finding[],
  *   workloads: string[], varieties: string[], cells: Record<string, Record<string, Cell>>, gaps: [string, string[]][]}} Hunt
  */
 
-/** @param {Weaker} finding */
-function weakerResult({fingerprint, folder}) {
-  return el("p", {}, el("b", {}, "Also in that run: "), folder ? el("a", {href: folder + "/run/report.html"}, fingerprint) : fingerprint);
+/** @param {Related[]} also */
+function relatedList(also) {
+  const item = (/** @type {Related} */ {title, fingerprint, runs, folder}) => el("li", {},
+    folder ? el("a", {href: folder + "/run/report.html"}, title) : title, " ",
+    el("span", {class: "small muted"}, el("code", {}, fingerprint), " · " + plural(runs, "run")));
+  return [el("p", {}, el("b", {}, "Probably the same defect:")), el("ul", {class: "related"}, also.map(item))];
 }
 
 /** @param {Finding} finding */
-function findingResult({fingerprint, sentence, remark, sign, caveat, entries, frequency, shrunk, rerun, folder, also}) {
+function findingResult({title, fingerprint, sentence, remark, sign, caveat, entries, frequency, shrunk, rerun, folder, also}) {
   return el("article", {class: "run-result"},
     el("div", {class: "run-head"}, el("span", {class: "cell is-" + (remark || caveat ? "unknown" : "invalid"), "aria-hidden": "true"}, sign),
-      el("h3", {}, fingerprint),
+      el("h3", {}, title),
       folder && [linkButton("ISSUE.md", folder + "/ISSUE.md", {class: "no-print"}), linkButton("Open report", folder + "/run/report.html", {class: "primary no-print"})]),
-    el("p", {class: "small muted"}, [remark, frequency].filter(Boolean).join(" · ")),
+    el("p", {class: "small muted"}, el("code", {}, fingerprint), " · " + [remark, frequency].filter(Boolean).join(" · ")),
     el("p", {}, el("b", {}, "First run: "), sentence), caveat && el("p", {}, caveat), commandBox(rerun),
-    also.map(weakerResult),
+    also.length > 0 && relatedList(also),
     shrunk && el("p", {}, el("b", {}, "Shrinking: "), shrunk),
     entries && knownEntries(entries));
+}
+
+/** Returns the cards, below a field that hides those without its text. @param {Finding[]} findings @param {string} label */
+function filtered(findings, label) {
+  const cards = findings.map(findingResult);
+  const none = el("p", {class: "muted", role: "status"});
+  const show = () => {
+    const wanted = field.value.trim().toLowerCase();
+    for (const one of cards) one.hidden = !one.textContent?.toLowerCase().includes(wanted);
+    none.textContent = cards.every(one => one.hidden) ? "No finding matches." : "";
+  };
+  const field = el("input", {type: "search", placeholder: "Title, fingerprint or fault", "aria-label": label, input: show});
+  return [cards.length > 1 && el("div", {class: "controls no-print"}, field), cards, none];
 }
 
 /** @param {Cell | undefined} cell */
 function testedCell(cell) {
   if (!cell) return el("span", {class: "muted"}, "–");
-  return el("span", {class: "tested"}, el("b", {}, count(cell.runs)), ` / ${count(cell.faults)} / ${count(cell.operations)}`,
-    cell.failed > 0 && el("span", {class: "word-invalid"}, count(cell.failed) + " failed"));
+  return el("span", {class: "tested"},
+    el("b", {}, (cell.faults > 0 ? plural(cell.faults, "fault") + " in " : "") + plural(cell.runs, "run")),
+    el("span", {}, plural(cell.operations, "operation")),
+    cell.failed > 0 && el("span", {class: "word-invalid"}, plural(cell.failed, "run") + " failed"));
 }
 
 /** @param {Hunt} data */
 function testedSection({workloads, varieties, cells}) {
   const rows = varieties.map(variety => [el("code", {}, variety), ...workloads.map(workload => testedCell(cells[workload]?.[variety]))]);
-  return card("tested", "What was tested", "runs / faults that took effect / operations that succeeded after the first of them",
+  return card("tested", "What was tested", "the faults that took effect, and the operations that succeeded after the first of a run",
     table([{head: "Fault"}, ...workloads.map(head => ({head, number: true}))], rows));
 }
 
@@ -50,8 +68,8 @@ function showHunt() {
   const data = JSON.parse(document.getElementById("data")?.textContent ?? "");
   const failing = data.findings.filter(finding => !finding.remark), apart = data.findings.filter(finding => finding.remark);
   const sections = [
-    failing.length > 0 && card("findings", "Findings", null, failing.map(findingResult)),
-    apart.length > 0 && card("apart", "Listed apart", plural(apart.length, "finding") + " that the exit code ignores", apart.map(findingResult)),
+    failing.length > 0 && card("findings", "Findings", null, filtered(failing, "Search the findings")),
+    apart.length > 0 && card("apart", "Listed apart", plural(apart.length, "finding") + " that the exit code ignores", filtered(apart, "Search the findings that are listed apart")),
     data.gaps.length > 0 && card("gaps", "Not tested", null,
       data.gaps.map(([label, names]) => el("p", {}, el("b", {}, label[0].toUpperCase() + label.slice(1) + ": "), names.join(", ")))),
     testedSection(data),
@@ -63,7 +81,7 @@ function showHunt() {
     el("main", {},
       banner(data.exit_code === 0 ? "valid" : data.exit_code === 1 ? "invalid" : "unknown",
         {context: [data.command, "seed " + data.seed, "exit code " + data.exit_code], title: data.title},
-        [data.effort + ".", data.speed && `Measured: ${data.speed}.`, data.points, ...data.remarks, data.doubt].map(text => text && el("p", {}, text))),
+        [data.effort + ".", data.speed && `Measured: ${data.speed}.`, ...data.coverage, ...data.remarks, data.doubt].map(text => text && el("p", {}, text))),
       sections));
   document.documentElement.dataset.ready = String(data.findings.length);
 }

@@ -13,6 +13,8 @@ pub enum Fate {
     Pass,
     /// They are lost, and both ends see a reset.
     Reset,
+    /// They are lost, and the connection ends in order, as when a proxy closes it or a process exits.
+    Close,
 }
 
 /// Holds one direction of a connection until the nemesis has decided.

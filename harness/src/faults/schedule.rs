@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::kinds::membership::Change;
-use super::kinds::network::{LATE, RESET};
+use super::kinds::network::{CLOSE, LATE, RESET};
 use super::place::{Place, Request};
 use super::trigger::Trigger;
 
@@ -147,7 +147,7 @@ impl Step {
 
     /// Returns whether the fault affects only the connection of the call that the step waits for.
     pub(crate) fn acts_on_one_call(&self) -> bool {
-        let suits = matches!(&self.fault, Fault::Network { kind, .. } if kind == RESET || kind == LATE);
+        let suits = matches!(&self.fault, Fault::Network { kind, .. } if [RESET, CLOSE, LATE].contains(&kind.as_str()));
         suits && self.call_point().is_some()
     }
 

@@ -46,7 +46,7 @@ struct Held<P> {
 
 struct Flow<P> {
     caller: End,
-    /// `None` after a reset, so that a repeated request is no new call.
+    /// `None` once a fault has ended it, so that a repeated request is no new call.
     tap: Option<Tap>,
     streams: [Stream; 2],
     held: Option<Held<P>>,
@@ -160,7 +160,7 @@ impl<P> Flow<P> {
         }
     }
 
-    /// Carries out the decision on the held packets, if there is one. A reset needs a packet to replace.
+    /// Carries out the decision on the held packets, if there is one. An end needs a packet to replace.
     fn settle(&mut self, due: &mut Vec<Release<P>>) {
         let Some(fate) = self.held.as_ref().and_then(|held| held.gate.fate()) else { return };
         let Some(held) = self.held.take_if(|held| fate == Fate::Pass || !held.packets.is_empty()) else {
@@ -172,9 +172,16 @@ impl<P> Flow<P> {
         }
         self.tap = None;
         for (packet, frame) in held.packets {
-            let segment = Segment::parse(&frame);
-            let onward = segment.map(|segment| segment.reset_for_receiver_at(held.from));
-            due.push(Release { packet, onward, back: segment.map(|segment| segment.reset_for_sender()) });
+            due.push(match Segment::parse(&frame) {
+                Some(segment) if fate == Fate::Close && !segment.resets() => {
+                    Release::of(packet, Some(segment.end_of_stream_at(&frame, held.from)))
+                }
+                Some(segment) => {
+                    let onward = Some(segment.reset_for_receiver_at(held.from));
+                    Release { packet, onward, back: Some(segment.reset_for_sender()) }
+                }
+                None => Release::of(packet, None),
+            });
         }
     }
 }

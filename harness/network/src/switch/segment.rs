@@ -93,10 +93,22 @@ impl Segment {
 
     /// Returns its frame with at most this many bytes of payload, and without the end of the stream.
     pub(super) fn shortened(&self, frame: &[u8], payload_bytes: usize) -> Vec<u8> {
+        self.edited(frame, payload_bytes, |tcp| tcp[13] &= !FIN)
+    }
+
+    /// Returns a frame in place of its own, which ends the stream at `sequence`.
+    pub(super) fn end_of_stream_at(&self, frame: &[u8], sequence: u32) -> Vec<u8> {
+        self.edited(frame, 0, |tcp| {
+            tcp[4..8].copy_from_slice(&sequence.to_be_bytes());
+            tcp[13] = FIN | ACK;
+        })
+    }
+
+    fn edited(&self, frame: &[u8], payload_bytes: usize, edit: impl FnOnce(&mut [u8])) -> Vec<u8> {
         let mut frame = frame[..self.end.min(self.payload_at + payload_bytes)].to_vec();
         let (ip, tcp) = frame[ETHERNET_HEADER..].split_at_mut(self.header_at - ETHERNET_HEADER);
         if tcp.len() >= TCP_HEADER {
-            tcp[13] &= !FIN;
+            edit(tcp);
             seal(ip, tcp);
         }
         frame

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use checkers::{EventType, History};
-use results::internal::{Cell, ClassAttempts, Hunt, NO_FAULTS};
+use results::internal::{Cell, ClassAttempts, FaultEffect, Hunt, NO_FAULTS};
 use results::nemesis::events::phase;
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 
 use crate::drivers::varieties::variety;
-use crate::faults::PartitionKind;
 use crate::faults::spec::CUSTOM;
+use crate::faults::{FaultClass, PartitionKind};
 
 #[derive(Default)]
 pub(crate) struct Activity {
@@ -22,8 +22,11 @@ pub(crate) struct Activity {
     pub(crate) served_under_faults: u64,
     pub(crate) start_seconds: f64,
     pub(crate) load_seconds: f64,
+    /// The longest time for which a fault kept a node stopped, paused or cut off.
+    pub(crate) longest_outage_seconds: f64,
+    /// The successes before the first fault.
     pub(crate) operations_per_second: f64,
-    /// The 99th percentile of the successes.
+    /// Their 99th percentile.
     pub(crate) latency_seconds: f64,
     /// The time from the first fault until the system served again and had replaced a primary that the fault hit.
     /// `None` if that did not happen before the fault was healed.
@@ -63,11 +66,19 @@ impl Activity {
         for fault in &installed {
             let first = Cell { runs: 1, operations: after(fault.time), ..Cell::default() };
             let is_between_roles = fault.place().is_some() && fault.kind.as_deref() == Some(CUSTOM);
-            let of_variety = (!is_between_roles).then(|| variety(&fault.class, fault.kind.as_deref()));
+            // The prelude of a point is of no class.
+            let has_row = !is_between_roles && FaultClass::named(&fault.class).is_some();
+            let of_variety = has_row.then(|| variety(&fault.class, fault.kind.as_deref()));
             let of_roles = fault.place().into_iter().flat_map(|place| place.split('+')).map(role_row);
             for row in of_variety.into_iter().chain(of_roles) {
                 cells.entry(row).or_insert(first).faults += 1;
             }
+        }
+        // A slow system may have had few successes by then, but it has had one.
+        let calm_end = installed.first().map_or(end, |fault| fault.time).max(load);
+        let calm_operations = after(load) - after(calm_end);
+        if !installed.is_empty() {
+            latencies.truncate(calm_operations as usize);
         }
         let rank = latencies.len() * 99 / 100;
         let load_seconds = seconds(end.saturating_sub(load));
@@ -83,7 +94,10 @@ impl Activity {
                 .map_or(0, |fault| after(fault.time).saturating_sub(after(end))),
             start_seconds: seconds(load),
             load_seconds,
-            operations_per_second: (after(load) - after(end.max(load))) as f64 / load_seconds.max(0.001),
+            longest_outage_seconds: seconds(
+                installed.iter().filter_map(|it| outage(it, history)).max().unwrap_or(0),
+            ),
+            operations_per_second: calm_operations as f64 / seconds(calm_end - load).max(0.001),
             latency_seconds: if latencies.is_empty() {
                 0.0
             } else {
@@ -92,6 +106,15 @@ impl Activity {
             failover_seconds: installed.first().and_then(|fault| failover(fault, log, &served)).map(seconds),
         }
     }
+}
+
+/// Returns for how long a fault has taken its nodes away, without the time of their restart.
+fn outage(fault: &Attempt, history: &History) -> Option<u64> {
+    let is_outage =
+        fault.class == FaultClass::Partition.name() || FaultEffect::of(&fault.class) != FaultEffect::Other;
+    let heal = fault.heal.as_ref().filter(|_| is_outage)?;
+    let began = history.get(heal.position)?.value.to_value()["began"].as_int();
+    began.map_or(heal.time, |time| time as u64).checked_sub(fault.time)
 }
 
 fn attempts(log: &NemesisLog) -> BTreeMap<String, ClassAttempts> {

@@ -1,4 +1,4 @@
-//! What a real run shows about the file operations of its servers.
+//! What a real run shows about file operations and network calls.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,8 +6,9 @@ use std::path::Path;
 use disk::internal::CallCount;
 use results::nemesis::NemesisLog;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
-use crate::faults::runner::{FILE_OPERATIONS, POINT};
+use crate::faults::runner::{FILE_OPERATIONS, NETWORK_CALLS, POINT};
 
 #[derive(Default)]
 pub(crate) struct Calls {
@@ -15,7 +16,8 @@ pub(crate) struct Calls {
     pub(crate) counts: Vec<CallCount>,
     /// The same for the deployment.
     pub(crate) first_start: Vec<CallCount>,
-    /// For each step that began, by id, whether its fault struck at a file operation.
+    pub(crate) network: Vec<::calls::CallCount>,
+    /// For each step that began, by id, whether its fault struck at a point.
     pub(crate) reached: BTreeMap<u64, bool>,
 }
 
@@ -26,10 +28,16 @@ struct OfNode {
     first_start: Vec<CallCount>,
 }
 
+/// A run that has watched nothing has no such file.
+fn read<T: DeserializeOwned>(path: &Path) -> Vec<T> {
+    let stored = std::fs::read(path).unwrap_or_default();
+    serde_json::from_slice(&stored).unwrap_or_default()
+}
+
 impl Calls {
     pub(super) fn of(run: &Path, log: &NemesisLog) -> Self {
-        let stored = std::fs::read(run.join(FILE_OPERATIONS)).ok();
-        let nodes: Vec<OfNode> = stored.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default();
+        let nodes: Vec<OfNode> = read(&run.join(FILE_OPERATIONS));
+        let network = read(&run.join(NETWORK_CALLS));
         let mut reached = BTreeMap::new();
         for attempt in &log.attempts {
             let has_point = attempt.evidence.as_ref().is_some_and(|evidence| evidence[POINT].is_string());
@@ -37,6 +45,11 @@ impl Calls {
             reached.extend(attempt.id.map(|id| (id as u64, has_point)));
         }
         let first_start = nodes.iter().flat_map(|node| node.first_start.clone()).collect();
-        Calls { counts: nodes.into_iter().flat_map(|node| node.counts).collect(), first_start, reached }
+        Calls {
+            counts: nodes.into_iter().flat_map(|node| node.counts).collect(),
+            first_start,
+            network,
+            reached,
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Looks after one real run of a hunt: grants its longer waits, and ends it when the budget does.
 
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use checkers::EventType;
@@ -16,6 +17,34 @@ use crate::engine::patience::{Mailbox, Terms};
 
 /// The time that a run has to heal after a signal. A server that does not start can keep it waiting for minutes.
 const LAST_HEALING: Duration = Duration::from_secs(20);
+
+/// The first run has trials for this many starts, and at least this long. Later runs wait for its points.
+const FIRST_LOAD_PER_START: u32 = 3;
+const MIN_FIRST_LOAD: Duration = Duration::from_secs(6);
+
+/// What a hunt learns from its first run while that lasts.
+pub(super) struct FirstRun {
+    began: Instant,
+    /// Whether its load is to end after a few times its start.
+    has_open_end: bool,
+    /// The time until it served.
+    pub(super) start: OnceLock<Duration>,
+}
+
+impl FirstRun {
+    pub(super) fn new(has_open_end: bool) -> Self {
+        FirstRun { began: Instant::now(), has_open_end, start: OnceLock::new() }
+    }
+
+    /// Returns whether the load of the run under `root` has lasted long enough.
+    fn is_over(&self, root: &Path) -> bool {
+        if self.start.get().is_none() && has_served(root) {
+            self.start.get_or_init(|| self.began.elapsed());
+        }
+        let end = self.start.get().map(|start| *start + MIN_FIRST_LOAD.max(*start * FIRST_LOAD_PER_START));
+        self.has_open_end && end.is_some_and(|end| self.began.elapsed() >= end)
+    }
+}
 
 /// Whether a run may wait past its limits.
 #[derive(Clone, Copy, PartialEq)]
@@ -33,6 +62,7 @@ pub(super) struct RunAttendant<'a> {
     deadline: &'a Deadline<'a>,
     scenario: &'a Scenario,
     may_wait: MayWait,
+    pub(super) first_run: Option<&'a FirstRun>,
     mailbox: Option<Mailbox>,
     is_granted: bool,
     /// When the run must have ended, once it was asked to end its load.
@@ -56,6 +86,7 @@ impl<'a> RunAttendant<'a> {
             deadline,
             scenario,
             may_wait,
+            first_run: None,
             mailbox: None,
             is_granted: false,
             due: None,
@@ -125,6 +156,12 @@ impl Attendant for RunAttendant<'_> {
     fn attend(&mut self, root: &Path, is_search_over: bool) -> Option<Stopping> {
         if self.signalled_at.is_none() {
             self.answer(root);
+            if let Some(mailbox) =
+                self.first_run.take_if(|first| first.is_over(root)).and(self.mailbox.as_ref())
+            {
+                // The load also ends at its time limit.
+                let _ = mailbox.end_load();
+            }
             if !is_search_over || self.lets_finish() {
                 return None;
             }

@@ -18,6 +18,9 @@ const DEFAULT: &str = "partition,kill,pause,network,slow,terminate,crash-loop,di
 /// What `default` also stands for if the user's code uses a client library, whose reconnects are under test too.
 pub(super) const FOR_CLIENT_LIBRARIES: &str = "network:reset,network:half-open,network:late";
 
+/// And what it stands for if that code is a client program.
+pub(super) const FOR_CLIENT_PROGRAMS: &str = "partition:one-client,partition:no-clients";
+
 #[derive(Clone, Debug)]
 pub(super) struct Choice {
     /// How `--faults` spells it.

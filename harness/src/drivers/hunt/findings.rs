@@ -20,8 +20,9 @@ pub(super) fn enter(
 ) -> Result<bool, Stop> {
     let mut is_repeat = false;
     let mut has_anomaly = false;
-    // One defect usually causes several anomalies, so only the first new one of a run is shrunk.
+    // One defect usually causes several anomalies, so the others of a run are listed under its first.
     let mut main_anomaly: Option<String> = None;
+    let mut seen = Vec::new();
     for sighting in &sample.failures {
         let mut finding = describe(hunter, drawn, sample, sighting, follow_up);
         if sighting.is_anomaly() && finding.fails() {
@@ -36,13 +37,28 @@ pub(super) fn enter(
         let is_telling =
             sighting.kind != FailureKind::BrokenInvariant && !(has_anomaly && sighting.is_anomaly());
         has_anomaly |= sighting.is_anomaly();
+        seen.push((finding.fingerprint.clone(), finding.weight));
         if is_new(&mut hunter.hunt.findings, &mut finding) {
             add(hunter, drawn, sample, finding)?;
         } else {
             is_repeat |= is_telling;
         }
     }
+    note_company(&mut hunter.hunt.findings, &seen);
     Ok(is_repeat)
+}
+
+/// Counts that the findings of one run have occurred together.
+fn note_company(findings: &mut [Finding], seen: &[(String, Weight)]) {
+    let is_seen =
+        |it: &&mut Finding| seen.iter().any(|(name, weight)| *name == it.fingerprint && *weight == it.weight);
+    let mut of_run = Vec::from_iter(findings.iter_mut().filter(is_seen));
+    let fingerprints = Vec::from_iter(of_run.iter().map(|finding| finding.fingerprint.clone()));
+    for finding in &mut of_run {
+        for other in fingerprints.iter().filter(|other| **other != finding.fingerprint) {
+            *finding.seen_with.entry(other.clone()).or_default() += 1;
+        }
+    }
 }
 
 /// Returns whether `--first` waits for this failure.
@@ -105,6 +121,7 @@ fn is_new(findings: &mut Vec<Finding>, finding: &mut Finding) -> bool {
         earlier.awaits_repeat &= finding.awaits_repeat;
         finding.count = earlier.count;
         finding.seconds = earlier.seconds;
+        finding.seen_with.clone_from(&earlier.seen_with);
     }
     let is_better = rank(finding) < rank(earlier);
     if is_better {

@@ -92,6 +92,7 @@ pub(super) fn create(
     case::write(&out, &start.wanted, &best, Some(rate(hunter, finding)))?;
     let case_run = case::tell(&out, &start.wanted, &best, false)?;
     finding.sentence = secrets(hunter).starred(&case_run.account.line);
+    finding.title = secrets(hunter).starred(&case_run.account.statement);
     if scenario.args.replayed.is_some() {
         finding.rerun = case_run.results.rerun().unwrap_or_default().to_owned();
     }

@@ -15,9 +15,17 @@ struct Users {
     /// The tickets of the runs that want the machine alone. They apply no load until it is their turn.
     queue: VecDeque<u64>,
     tickets: u64,
+    /// Whether the machine has idle time, so that no run can be starved. That is as good as being alone for a wait.
+    is_calm: bool,
+    /// The runs in the queue that apply a load in their turn, and so must really be alone.
+    repeating: usize,
 }
 
 impl Users {
+    fn admits_runs(&self) -> bool {
+        self.queue.is_empty() || self.is_calm && self.repeating == 0
+    }
+
     fn is_turn_of(&self, ticket: u64) -> bool {
         self.sharing == 0 && self.queue.front() == Some(&ticket)
     }
@@ -27,14 +35,24 @@ impl Users {
 pub(super) struct Share<'a> {
     machine: &'a Machine,
     ticket: Option<u64>,
+    is_repeating: bool,
 }
 
 impl Machine {
     /// Waits until no run has or wants the machine alone.
     pub(super) fn share(&self) -> Share<'_> {
-        let waited = self.changed.wait_while(self.users(), |users| !users.queue.is_empty());
+        let waited = self.changed.wait_while(self.users(), |users| !users.admits_runs());
         waited.unwrap_or_else(PoisonError::into_inner).sharing += 1;
-        Share { machine: self, ticket: None }
+        Share { machine: self, ticket: None, is_repeating: false }
+    }
+
+    pub(super) fn admits_runs(&self) -> bool {
+        self.users().admits_runs()
+    }
+
+    pub(super) fn set_calm(&self, is_calm: bool) {
+        self.users().is_calm = is_calm;
+        self.changed.notify_all();
     }
 
     fn users(&self) -> MutexGuard<'_, Users> {
@@ -46,11 +64,14 @@ impl Share<'_> {
     /// Keeps further runs from starting, and returns whether those under way have ended or wait too.
     pub(super) fn try_alone(&mut self) -> bool {
         let ticket = self.join_queue();
-        self.machine.users().is_turn_of(ticket)
+        let users = self.machine.users();
+        users.is_calm || users.is_turn_of(ticket)
     }
 
     pub(super) fn await_alone(&mut self) {
         let ticket = self.join_queue();
+        let was_repeating = std::mem::replace(&mut self.is_repeating, true);
+        self.machine.users().repeating += usize::from(!was_repeating);
         drop(self.machine.changed.wait_while(self.machine.users(), |users| !users.is_turn_of(ticket)));
     }
 
@@ -70,6 +91,7 @@ impl Share<'_> {
 impl Drop for Share<'_> {
     fn drop(&mut self) {
         let mut users = self.machine.users();
+        users.repeating -= usize::from(self.is_repeating);
         match self.ticket {
             Some(own) => users.queue.retain(|ticket| *ticket != own),
             None => users.sharing -= 1,
@@ -81,6 +103,16 @@ impl Drop for Share<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_wait_holds_no_run_while_the_machine_has_idle_time() {
+        let machine = Machine::default();
+        let [mut waiting, _busy] = [(); 2].map(|()| machine.share());
+        machine.set_calm(true);
+        assert!(waiting.try_alone() && machine.admits_runs());
+        machine.set_calm(false);
+        assert!(!machine.admits_runs());
+    }
 
     #[test]
     fn runs_that_want_the_machine_get_it_in_turn_once_the_others_have_ended() {

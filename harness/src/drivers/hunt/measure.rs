@@ -2,17 +2,36 @@
 
 use std::time::Duration;
 
+use super::appeal::Appeal;
 use super::choice::on_nodes;
 use super::draw::{Drawer, Drawn};
-use super::menu::has_parts;
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeSelector, PartitionKind, Step};
 
 /// The first fault lasts this long. A system that shows no failover in it gets the long one.
 const SHORT_FAULT: Duration = Duration::from_secs(4);
 const LONG_FAULT: Duration = Duration::from_secs(40);
+/// A slow service gets a longer load, so that its run counts as tested.
+pub(super) const MIN_OPERATIONS: u64 = 40;
 const MARGIN: Duration = Duration::from_millis(500);
 
 impl Drawer<'_> {
+    /// Returns whether a start is too slow to spend on measuring alone. The first run then has trials too, and the load
+    /// before them gives the speed.
+    pub(super) fn measures_before_trials(&self) -> bool {
+        let is_attached = self.menu.plan().backend.kind().capabilities().is_attached();
+        self.menu.aims_at_own_code || self.has_trials() && (is_attached || self.menu.has_parts())
+    }
+
+    /// Returns that run for servers that are under test themselves.
+    pub(super) fn first_with_trials(&self, seed: u64) -> Drawn {
+        let mut drawn = self.draw(seed, self.classics().first(), &Appeal::default());
+        if self.is_free("rate") {
+            drawn.scenario.args.rate =
+                self.menu.settings.tuning.first_rate.map_or(self.base.args.rate, f64::from);
+        }
+        drawn
+    }
+
     /// Returns a short run without faults, as fast as the system can serve.
     pub(super) fn healthy(&self, seed: u64) -> Drawn {
         let mut drawn = self.calm(seed);
@@ -28,6 +47,9 @@ impl Drawer<'_> {
             false => 2000,
         });
         args.time_limit = tuning.first_load.unwrap_or(usual_load);
+        if self.menu.has_parts() {
+            args.min_operations = args.min_operations.or(Some(MIN_OPERATIONS));
+        }
         if !self.args.given.contains("rate") {
             args.rate = tuning.first_rate.map_or(self.top_rate(), f64::from);
         }
@@ -50,7 +72,7 @@ impl Drawer<'_> {
                 Fault::Partition { kind: "primaries".to_owned(), grudge: None }
             }
             // A service without a primary has no failover to measure.
-            false if has_parts(self.menu.plan()) => return None,
+            false if self.menu.has_parts() => return None,
             false
                 if self
                     .menu

@@ -8,7 +8,7 @@ use serving::internal::shuffle::Deed;
 use targets::adapter::HuntSettings;
 use targets::internal::Role;
 
-use super::choice::{Choice, FOR_CLIENT_LIBRARIES, Varieties, on_nodes};
+use super::choice::{Choice, FOR_CLIENT_LIBRARIES, FOR_CLIENT_PROGRAMS, Varieties, on_nodes};
 use crate::drivers::failure_search::activity::role_row;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
@@ -39,6 +39,10 @@ pub(super) struct Menu {
     pub(super) has_fixed_faults: bool,
     /// Whether a flag decides when or where faults occur.
     pub(super) has_fixed_timing: bool,
+    /// Whether it follows the plan for the user's own code.
+    pub(super) aims_at_own_code: bool,
+    /// Whether a part of its runs does, because a client program calls servers that are under test too.
+    pub(super) also_tests_client: bool,
     pub(super) settings: HuntSettings,
     /// The roles at which faults can be aimed.
     pub(super) roles: Vec<Role>,
@@ -73,14 +77,16 @@ impl Menu {
         let plan = &workloads[0].1;
         let roles =
             plan.target.roles().iter().filter(is_exposed).filter(|_| has_parts(plan)).cloned().collect();
+        let has_timing_flag = TIMING_FLAGS.iter().any(|flag| args.given.contains(*flag));
         let mut menu = Menu {
             roles,
             workloads,
             faults: Vec::new(),
             deeds: Vec::new(),
             has_fixed_faults,
-            has_fixed_timing: TIMING_FLAGS.iter().any(|flag| args.given.contains(*flag))
-                || !args.run.spare.is_empty(),
+            has_fixed_timing: has_timing_flag || !args.run.spare.is_empty(),
+            aims_at_own_code: false,
+            also_tests_client: false,
             settings,
             varieties: Vec::new(),
             left_out,
@@ -95,7 +101,42 @@ impl Menu {
                 menu.varieties.extend(menu.roles.iter().map(|role| role_row(&role.name)));
             }
         }
+        let is_free = !has_timing_flag && !args.given.contains("time_limit");
+        if is_free && menu.faults.iter().any(|it| it.is_promised) {
+            let has_sockets = menu.plan().backend.kind().capabilities().has_sockets();
+            menu.aims_at_own_code = menu.has_own_code();
+            menu.also_tests_client =
+                !menu.aims_at_own_code && has_sockets && menu.plan().has_client_program();
+        }
         Ok(menu)
+    }
+
+    pub(super) fn has_parts(&self) -> bool {
+        has_parts(self.plan())
+    }
+
+    /// Returns whether the user's code calls servers that are not under test. A file without roles describes
+    /// the user's own server.
+    fn has_own_code(&self) -> bool {
+        let plan = self.plan();
+        let has_caller = match self.has_parts() {
+            true => plan.has_client_program() || plan.target.roles().iter().any(|role| role.is_own),
+            false => plan.client.is_some() && !plan.target.about().has_client_program,
+        };
+        has_caller && plan.backend.kind().capabilities().has_sockets()
+    }
+
+    /// Returns whether the target promises to survive the end of a client program.
+    pub(super) fn may_kill_clients(&self) -> bool {
+        let is_named = |it: &Choice| matches!(&it.spec, FaultSpec::Named(named) if matches!(named.fault, Fault::KillClient(_)));
+        self.faults.iter().any(is_named) || self.promised(&on_nodes(FaultClass::Kill, None, None)).is_some()
+    }
+
+    /// Returns the values of `vary` that a run can draw, each as `name=value`.
+    pub(super) fn varied_values(&self) -> Vec<String> {
+        let is_given = |name: &String| self.plan().options.options.iter().any(|(given, _)| given == name);
+        let free = self.settings.vary.iter().filter(|(name, _)| !is_given(name));
+        free.flat_map(|(name, values)| values.iter().map(move |value| format!("{name}={value}"))).collect()
     }
 
     /// Returns whether the user or the target has asked for no faults at all.
@@ -132,6 +173,10 @@ impl Menu {
             let mut choices = Choice::expand(entry)?;
             if entry == "default" && (self.plan().has_client_program() || has_parts(self.plan())) {
                 choices.extend(Choice::expand(FOR_CLIENT_LIBRARIES)?);
+            }
+            let is_local = self.plan().backend.kind().capabilities().has_local_processes();
+            if entry == "default" && is_local && self.plan().has_client_program() && self.has_own_code() {
+                choices.extend(Choice::expand(FOR_CLIENT_PROGRAMS)?);
             }
             if choices.len() > 1 {
                 choices.retain(|choice| {
@@ -268,7 +313,7 @@ impl Menu {
 }
 
 /// Returns whether the roles are the parts of an application. The services of a database's containers are its nodes.
-pub(super) fn has_parts(plan: &Plan) -> bool {
+fn has_parts(plan: &Plan) -> bool {
     let roles = plan.target.roles();
     let is_attached = plan.backend.kind().capabilities().is_attached();
     roles.iter().any(|role| role.is_own || !is_attached)

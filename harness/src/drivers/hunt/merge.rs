@@ -88,7 +88,7 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
             .filter(|index| !present.contains(index));
         problems.extend(absent.map(|index| format!("the results of shard {index} of {count} are missing")));
     }
-    let Hunt { target, command, program, inputs, campaign, seed, absent_known, .. } = first;
+    let Hunt { target, command, program, inputs, campaign, seed, absent_known, undrawn_values, .. } = first;
     let mut all = Hunt {
         format: Hunt::FORMAT,
         target,
@@ -98,6 +98,7 @@ fn merge(args: &MergeArgs, shards: &[PathBuf], mut problems: Vec<String>) -> Res
         campaign,
         seed,
         absent_known,
+        undrawn_values,
         waits_longer: true,
         merged: true,
         finished: true,

@@ -8,9 +8,10 @@
 //! | `shuffles` | the runs that decide about single events |
 //! | `trials` | the runs that test many faults in turn on one cluster |
 //! | `points` | the runs with faults at file operations |
+//! | `own_code` | the runs for a service or a client library |
 //! | `appeal` | which kinds of run to draw less often |
 //! | `search`, `deadline` | performs the runs and counts them; when that ends |
-//! | `usage` | how many real runs the machine has room for |
+//! | `usage`, `lanes` | how many real runs the machine has room for; which of them only wait |
 //! | `machine`, `attendant` | holds the other runs while one waits longer; answers that run, and ends it with the budget |
 //! | `second_look` | follows up a failure that rests on a wait |
 //! | `findings` | joins failures by fingerprint |
@@ -31,10 +32,12 @@ pub(crate) mod file;
 mod findings;
 mod folder;
 mod issue;
+mod lanes;
 mod machine;
 mod measure;
 mod menu;
 pub(crate) mod merge;
+mod own_code;
 mod plain_steps;
 mod points;
 mod roles;
@@ -68,6 +71,7 @@ use crate::engine::plan::consent::Consent;
 use display::Display;
 use draw::{Drawer, Drawn};
 use menu::Menu;
+use own_code::OwnCode;
 use points::Points;
 
 /// Why a hunt ends without results.
@@ -99,6 +103,8 @@ const LOAD_PART: f64 = 6.0;
 const CPU_SHARE: f64 = 0.85;
 /// A single node has no peer that could time out, so its runs may also wait for a core.
 const CPU_SHARE_OF_ONE_NODE: f64 = 1.3;
+/// The operations per second that runs assume while the first is still under way.
+const UNMEASURED_SPEED: f64 = 100.0;
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 struct Hunter<'a> {
@@ -114,6 +120,7 @@ struct Hunter<'a> {
     dir: PathBuf,
     hunt: Hunt,
     points: Points,
+    own_code: Option<OwnCode>,
     began: Instant,
     /// The time that was spent before `--resume`.
     spent_before: Duration,
@@ -185,6 +192,7 @@ pub(crate) fn hunt(
     let known = Vec::from_iter(tables.iter().map(|table| table.among(cases.iter())));
     if hunt.varieties.is_empty() {
         hunt.varieties.clone_from(&menu.varieties);
+        hunt.undrawn_values = menu.varied_values();
     }
     (hunt.left_out, hunt.finished) = (menu.left_out.clone(), false);
     hunt.problems.clear();
@@ -218,6 +226,7 @@ pub(crate) fn hunt(
         dir,
         hunt,
         points: Points::default(),
+        own_code: OwnCode::of(menu),
         began,
         spent_before,
         saved: began,
@@ -246,13 +255,9 @@ impl<'a> Hunter<'a> {
         self.has_first = self.args.first.as_ref().is_some_and(Vec::is_empty)
             && self.hunt.findings.iter().any(Finding::is_established);
         self.save()?;
-        if self.hunt.measured.is_none_or(|measured| measured.operations_per_second == 0.0) && !self.has_first
-        {
+        if !self.is_measured() && !self.has_first && !self.drawer().measures_before_trials() {
             search::measure(self)?;
-            self.hunt
-                .speed()
-                .iter()
-                .for_each(|speed| self.display.say(&format!("{:6.1}s  {speed}", self.spent().as_secs_f64())));
+            self.say_speed();
         }
         // Shrinking often needs less than its share, and the search takes the rest.
         loop {
@@ -262,6 +267,16 @@ impl<'a> Hunter<'a> {
             if !self.shrink_findings()? || self.has_first || self.interrupt.is_raised() {
                 return Ok(());
             }
+        }
+    }
+
+    fn is_measured(&self) -> bool {
+        self.hunt.measured.is_some_and(|measured| measured.operations_per_second > 0.0)
+    }
+
+    fn say_speed(&self) {
+        if let Some(speed) = self.hunt.speed() {
+            self.display.say(&format!("{:6.1}s  {speed}", self.spent().as_secs_f64()));
         }
     }
 
@@ -295,8 +310,10 @@ impl<'a> Hunter<'a> {
 
     fn to_shrink(&self) -> Vec<usize> {
         let waits = |finding: &Finding| {
-            let is_worth_it =
-                finding.is_established() && finding.kind().can_shrink() && finding.beside.is_none();
+            // `--first` names the failure that the user wants.
+            let is_wanted = self.args.first.iter().flatten().any(|name| finding.anomalies.contains(name));
+            let leads = finding.listed_under.is_none() || is_wanted && finding.beside.is_none();
+            let is_worth_it = finding.is_established() && finding.kind().can_shrink() && leads;
             is_worth_it && finding.folder.is_some() && finding.shrinking().is_none()
         };
         (0..self.hunt.findings.len())
@@ -314,6 +331,7 @@ impl<'a> Hunter<'a> {
 
     /// Shrinks the findings, violations first, while there is time. Returns whether it tried any.
     fn shrink_findings(&mut self) -> Result<bool, Stop> {
+        self.hunt.conclude();
         let (mut waiting, [usual, least, most]) = (self.to_shrink(), self.times.shrinking);
         // A logged error must not take the time that a violation needs.
         waiting.sort_by_key(|at| self.hunt.findings[*at].anomalies.is_empty());
@@ -363,10 +381,15 @@ impl<'a> Hunter<'a> {
         self.hunt.shard.map_or((0, 1), |shard| (shard.index as u64 - 1, shard.count as u64))
     }
 
-    fn next_seed(&mut self) -> u64 {
+    fn upcoming_seed(&self) -> u64 {
         let (first, step) = self.turns();
+        self.hunt.seed.wrapping_add(first + self.hunt.drawn * step)
+    }
+
+    fn next_seed(&mut self) -> u64 {
+        let seed = self.upcoming_seed();
         self.hunt.drawn += 1;
-        self.hunt.seed.wrapping_add(first + (self.hunt.drawn - 1) * step)
+        seed
     }
 
     fn drawer(&self) -> Drawer<'a> {
@@ -375,11 +398,15 @@ impl<'a> Hunter<'a> {
         } else {
             (self.times.budget.as_secs_f64() / LOAD_PART).max(5.0)
         };
+        let mut measured = self.hunt.measured.unwrap_or_default();
+        if !self.is_measured() && !self.base.repeats_exactly() {
+            measured.operations_per_second = UNMEASURED_SPEED;
+        }
         Drawer {
             args: self.args,
             base: self.base,
             menu: self.menu,
-            measured: self.hunt.measured.unwrap_or_default(),
+            measured,
             speeds: self.hunt.speeds.clone(),
             longest,
             room: f64::MAX,

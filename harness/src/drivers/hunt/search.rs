@@ -1,5 +1,7 @@
 //! Performs the runs of a hunt, and enters each in its results.
 
+mod next;
+
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -12,15 +14,17 @@ use results::internal::{CutOffRun, FailureKind, FollowUp, Hunt, Measured, Purpos
 use results::text::visible;
 
 use super::appeal::Appeal;
-use super::attendant::{MayWait, RunAttendant};
+use super::attendant::{FirstRun, MayWait, RunAttendant};
 use super::classics::Classic;
 use super::deadline::Deadline;
 use super::draw::Drawn;
 use super::findings::{self, MAX_FINDINGS};
+use super::lanes::{Lanes, RUNS_PER_JOB};
+use super::machine::Machine;
 use super::points::first_recording;
 use super::second_look::{Look, SecondLook};
-use super::usage::{self, Usage};
-use super::{CPU_SHARE, Hunter, Stop, shuffles};
+use super::usage::Usage;
+use super::{Hunter, Stop};
 use crate::drivers::failure_search::explore::REPEAT_ONE_IN;
 use crate::drivers::failure_search::pool::{self, Search};
 use crate::drivers::failure_search::repeat;
@@ -34,8 +38,6 @@ const WINDOW: usize = 16;
 const MEASURING_RUNS: u64 = 2;
 /// By this run, a stepped program's process has usually been reused, which shows its global variables.
 const FIRST_REUSE: u64 = 10;
-/// A real run with less load is not worth its start, in seconds.
-const MIN_LOAD: f64 = 2.0;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A run that is cut off is kept if it had no success for this many seconds.
 const MIN_OUTAGE: f64 = 5.0;
@@ -69,6 +71,13 @@ struct Searcher<'h, 'a> {
     appeal: Appeal,
     usage: Usage,
     last_start: Instant,
+    lanes: Lanes,
+    /// Whether a run of the usual plan may begin.
+    has_job: bool,
+    /// Whether the machine has had idle time lately.
+    is_calm: bool,
+    machine: &'h Machine,
+    first_run: &'h FirstRun,
     deadline: &'h Deadline<'h>,
     result: Result<(), Stop>,
 }
@@ -86,6 +95,13 @@ pub(super) fn measure(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
 
 /// Draws and performs runs until only the time for shrinking is left.
 pub(super) fn search(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
+    if !hunter.is_measured() && hunter.drawer().measures_before_trials() {
+        let seed = hunter.next_seed();
+        let drawer = hunter.drawer();
+        let own = hunter.own_code.as_mut().and_then(|plan| plan.first(seed, &drawer));
+        let first = own.unwrap_or_else(|| drawer.first_with_trials(seed));
+        return perform(hunter, vec![(Purpose::Throughput, first)], true);
+    }
     let is_first = hunter.hunt.drawn <= MEASURING_RUNS;
     let drawer = hunter.drawer();
     // The first trial of a hunt waits for a slow failover itself.
@@ -94,7 +110,11 @@ pub(super) fn search(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
 }
 
 fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -> Result<(), Stop> {
-    let jobs = *hunter.job_limits.end();
+    let jobs = match hunter.own_code {
+        Some(_) => (RUNS_PER_JOB * hunter.job_limits.start()).max(*hunter.job_limits.end()),
+        None => *hunter.job_limits.end(),
+    };
+    let first_run = FirstRun::new(hunter.menu.aims_at_own_code);
     let order = hunter.base.order(WINDOW);
     let deadline = Deadline::of(hunter);
     let is_cancelled = || deadline.is_reached();
@@ -114,6 +134,7 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
             Purpose::Failover | Purpose::Search => MayWait::Yes,
         };
         let mut attendant = RunAttendant::new(&second_look, &deadline, scenario, may_wait);
+        attendant.first_run = (draws && *purpose == Purpose::Throughput).then_some(&first_run);
         if is_cancelled() || has_defect.load(Relaxed) {
             return None;
         }
@@ -146,6 +167,11 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
         appeal: Appeal::default(),
         usage: Usage::start(),
         last_start: Instant::now(),
+        lanes: Lanes::default(),
+        has_job: true,
+        is_calm: false,
+        machine: &second_look.machine,
+        first_run: &first_run,
         deadline: &deadline,
         result: Ok(()),
     };
@@ -167,58 +193,18 @@ impl Search for Searcher<'_, '_> {
     type Result = Option<Ended>;
 
     fn has_room(&mut self, under_way: usize) -> bool {
-        let hunter = &mut *self.hunter;
-        if hunter.base.repeats_exactly() {
-            return true;
-        }
-        let sampled = self.usage.sample(under_way);
-        if let Some((measured, sampled)) = hunter.hunt.measured.as_mut().zip(sampled) {
-            measured.cores_per_run = sampled.cores_per_run;
-        }
-        // A start is the busiest part of a run, and must show in a sample before the next run is added.
-        let start_seconds = hunter.hunt.measured.unwrap_or_default().start_seconds;
-        let has_settled = self.last_start.elapsed().as_secs_f64() >= start_seconds / 2.0;
-        let is_idle = sampled.is_some_and(|sampled| sampled.busy_share < CPU_SHARE);
-        let may_add = has_settled && is_idle && under_way < hunter.jobs() && usage::has_free_memory();
-        let has_room = under_way < *hunter.job_limits.start() || may_add;
-        if has_room {
-            self.last_start = Instant::now();
-        }
-        has_room
+        self.look_at_machine(under_way)
     }
 
     fn next(&mut self) -> Option<Self::Job> {
-        let classic = self.classics.get(self.next_classic());
-        let (_, is_shuffle_due) = self.next_turn();
-        let hunter = &mut *self.hunter;
-        let left = hunter.search_end().saturating_sub(hunter.began.elapsed()).as_secs_f64();
-        if hunter.interrupt.is_raised() || left == 0.0 {
-            return None;
-        }
-        if let Some(job) = self.queue.pop() {
-            return Some(job);
-        }
-        let measured = hunter.hunt.measured.unwrap_or_default();
-        let room = if hunter.base.repeats_exactly() { f64::MAX } else { left - measured.overhead_seconds };
-        if !self.draws || room < MIN_LOAD || hunter.args.runs.is_some_and(|runs| hunter.hunt.drawn >= runs) {
-            return None;
-        }
-        let seed = hunter.next_seed();
-        let mut drawer = hunter.drawer();
-        drawer.room = load_that_ends_in_time(room, &measured);
-        drawer.longest = drawer.longest.min(drawer.room);
-        if is_shuffle_due && let Some(drawn) = drawer.shuffled(seed) {
-            return Some((Purpose::Search, drawn));
-        }
-        let at_points = classic.is_none().then(|| hunter.points.draw(seed, &drawer, &hunter.hunt)).flatten();
-        let purpose = match classic {
-            Some(classic) if classic.awaits_failover && drawer.lacks_failover() => Purpose::Failover,
-            _ => Purpose::Search,
-        };
-        Some((purpose, at_points.unwrap_or_else(|| drawer.draw(seed, classic, &self.appeal))))
+        self.next_run()
     }
 
     fn take(&mut self, (purpose, drawn): Self::Job, ended: Option<Ended>) -> ControlFlow<()> {
+        self.lanes.end(drawn.scenario.seed());
+        if let Some(plan) = &mut self.hunter.own_code {
+            plan.note(&drawn, ended.as_ref().map(|ended| &ended.sample), &mut self.hunter.hunt);
+        }
         let lacked_failover = self.hunter.hunt.measured.is_none_or(|it| it.failover_seconds.is_none());
         let sample = ended
             .as_ref()
@@ -257,19 +243,6 @@ impl Search for Searcher<'_, '_> {
 }
 
 impl Searcher<'_, '_> {
-    /// Returns the number of the next run among those that are no shuffles, and whether a shuffle comes first.
-    fn next_turn(&self) -> (u64, bool) {
-        let (_, shards) = self.hunter.turns();
-        let classics = (self.classics.len() as u64).div_ceil(shards);
-        shuffles::turn(self.hunter.menu, self.hunter.hunt.drawn.saturating_sub(MEASURING_RUNS), classics)
-    }
-
-    /// Shards take the classic runs in turns.
-    fn next_classic(&self) -> usize {
-        let (first, step) = self.hunter.turns();
-        (first + self.next_turn().0 * step) as usize
-    }
-
     /// Ends the hunt if a stepped program hangs, exits, breaks the protocol or does not repeat.
     fn check_program(&self, drawn: &Drawn, sample: &Sample) -> Result<(), Stop> {
         let Hunter { hunt, menu, interrupt, .. } = &*self.hunter;
@@ -295,6 +268,9 @@ impl Searcher<'_, '_> {
         }
         note_speed(hunt, purpose, drawn, ended);
         count(hunt, drawn, sample);
+        if self.draws && purpose == Purpose::Throughput {
+            self.hunter.say_speed();
+        }
         let is_repeat = findings::enter(self.hunter, drawn, sample, &ended.look.follow_up)?;
         if let Some((scenario, again)) = ended.look.further.as_deref() {
             let further = Drawn { scenario: scenario.clone(), classes: drawn.classes.clone(), ..*drawn };
@@ -355,11 +331,9 @@ impl Searcher<'_, '_> {
     }
 }
 
-/// A run that is cut off has no final reads. Its start is slower than the measured one, which had the machine to
-/// itself, and it must recover from its last fault.
-fn load_that_ends_in_time(room: f64, measured: &Measured) -> f64 {
-    let margin = measured.overhead_seconds / 2.0 + measured.failover_seconds.unwrap_or(0.0);
-    (room - margin).max(room / 2.0).max(MIN_LOAD)
+/// Estimates the seconds that a run takes besides its load.
+fn overhead_of(start_seconds: f64) -> f64 {
+    1.5 * start_seconds + 1.0
 }
 
 /// Returns whether a run has left its servers in a state in which they must get no further fault.
@@ -386,7 +360,14 @@ fn note_speed(hunt: &mut Hunt, purpose: Purpose, drawn: &Drawn, Ended { sample, 
             // The time of a simulation must not depend on the machine.
             let overhead =
                 if drawn.scenario.repeats_exactly() { 0.0 } else { seconds - activity.load_seconds };
+            // After faults, a run may have waited for missing data.
+            let has_faults = !activity.attempts.is_empty();
+            let overhead =
+                if has_faults { overhead.min(overhead_of(activity.start_seconds)) } else { overhead };
+            let isolates =
+                drawn.scenario.steps().first().is_some_and(|step| step.fault.depends_on_primaries());
             hunt.measured = Some(Measured {
+                failover_seconds: known.failover_seconds.or(activity.failover_seconds.filter(|_| isolates)),
                 overhead_seconds: overhead.max(0.0),
                 start_seconds: activity.start_seconds,
                 operations_per_second: activity.operations_per_second,
@@ -421,6 +402,8 @@ fn count(hunt: &mut Hunt, drawn: &Drawn, sample: &Sample) {
         return;
     }
     hunt.tested += 1;
+    hunt.longest_outage_seconds = hunt.longest_outage_seconds.max(sample.activity.longest_outage_seconds);
+    hunt.undrawn_values.retain(|value| !drawn.scenario.args.opt.contains(value));
     let row = hunt.cells.entry(drawn.workload().to_owned()).or_default();
     for (variety, cell) in &sample.activity.cells {
         let total = row.entry(variety.clone()).or_default();

@@ -149,7 +149,7 @@ impl SecondLook {
         // A longer wait after the load says nothing about a limit that was broken during it.
         let has_only_limits = late().next().is_some() && late().all(|it| Limit::is_anomaly(&it.name));
         if first.was_late() && !has_only_limits {
-            return self.hold_to_own_limit(sampler, scenario, first);
+            return self.hold_to_own_limit(sampler, scenario, first, share);
         }
         if has_waited && !has_only_limits && late().all(|it| it.kind != FailureKind::HarnessFailure) {
             let mut established = self.established();
@@ -183,13 +183,20 @@ impl SecondLook {
         Look::after(first, patient, again, follow_up)
     }
 
-    /// Repeats a run that has recovered only in its longer wait, and so still has the machine. A system that also
+    /// Repeats a run that has recovered only in its longer wait. A system that also
     /// misses the user's own limit alone is too slow.
-    fn hold_to_own_limit(&self, sampler: &Sampler<'_>, scenario: &Scenario, first: &Sample) -> Look {
+    fn hold_to_own_limit(
+        &self,
+        sampler: &Sampler<'_>,
+        scenario: &Scenario,
+        first: &Sample,
+        share: &mut Share<'_>,
+    ) -> Look {
         let has_missed_limit = first.longer_waits.iter().any(|awaited| *awaited != Awaited::Start);
         if !self.has_own_limit || !has_missed_limit {
             return FollowUp::Needless.into();
         }
+        share.await_alone();
         let mut strict = scenario.clone();
         strict.args.op_timeout = self.terms(scenario).op_timeout;
         let Some(again) = sampler.take(&strict) else { return FollowUp::Needless.into() };

@@ -45,13 +45,13 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
         vec![text("", 2, &format!("{}: {} (exit code {})", hunt.target, hunt.verdict(), hunt.exit_code))];
     lines.push(text("  ", 2, &hunt.effort()));
     lines.extend(hunt.doubt().map(|doubt| text("  ", 2, &doubt)));
-    for (finding, weaker) in hunt.listed() {
+    for (finding, related) in hunt.listed() {
         lines.push(format!("\n{}", text(&format!("{} ", finding.sign()), 2, &finding.fingerprint)));
         let account = finding.remark().unwrap_or_else(|| shorten(&finding.sentence, MAX_SENTENCE_CHARS));
         lines.push(text("  ", 2, &account));
         lines.extend(finding.caveat().map(|caveat| text("  ", 2, caveat)));
         lines.push(row("seen in", &hunt.frequency(finding)));
-        lines.extend(weaker.iter().map(|other| row("also", &other.fingerprint)));
+        lines.extend(related.iter().map(|other| row("also", &other.fingerprint)));
         lines.extend(finding.shrinking().map(|shrunk| row("shrunk", shrunk)));
         lines.push(output::wrapped_command("  run again  ", 15, &visible(&finding.rerun)));
         if let Some(folder) = &finding.folder {
@@ -74,7 +74,7 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
         ));
     }
     lines.extend(hunt.remarks().iter().map(|line| text("", 2, &visible(line))));
-    lines.extend(hunt.point_coverage().map(|line| text("", 2, &line)));
+    lines.extend(hunt.coverage().iter().map(|line| text("", 2, line)));
     for (label, names) in hunt.gaps() {
         let more = names
             .len()

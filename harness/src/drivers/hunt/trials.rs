@@ -14,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use super::choice::{Choice, POWER_FAILURE, on_nodes};
 use super::classics::{self, Classic, isolation};
 use super::draw::{Drawer, log_uniform, time};
+use super::menu::Menu;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::faults::schedule::EFFECT_PATIENCE;
 use crate::faults::{Fault, FaultClass, NodeSelector, PartitionKind, Step};
@@ -71,8 +72,12 @@ fn node_count(scenario: &Scenario) -> Option<usize> {
 
 /// Returns faults of these varieties, in a random order.
 fn supply(scenario: &Scenario, choices: &[Choice]) -> Option<Vec<Step>> {
+    supply_of(scenario, Vec::from_iter(choices.iter().map(|choice| choice.entry.as_str())).join(","))
+}
+
+fn supply_of(scenario: &Scenario, faults: String) -> Option<Vec<Step>> {
     let mut long = scenario.clone();
-    long.args.faults = Some(Vec::from_iter(choices.iter().map(|choice| choice.entry.as_str())).join(","));
+    long.args.faults = Some(faults);
     long.args.time_limit = SUPPLY_LENGTH;
     long.args.fault_interval = SUPPLY_INTERVAL;
     long.args.max_faults = None;
@@ -108,21 +113,31 @@ struct Trials {
     /// When the next trial begins, if none has to wait.
     next_ms: u64,
     most_at_once: usize,
+    /// Whether each trial waits for every client and worker, and not only for one success.
+    checks_parts: bool,
 }
 
 impl Trials {
-    fn new(max_faults: Option<u32>) -> Self {
-        let most_at_once = max_faults.map_or(usize::MAX, |most| most.max(1) as usize);
-        Trials { steps: Vec::new(), next_ms: ms(LEAD), most_at_once }
+    fn new(menu: &Menu) -> Self {
+        let checks_parts = menu.aims_at_own_code || !menu.plan().target.roles().is_empty();
+        let most_at_once = menu.settings.max_faults.map_or(usize::MAX, |most| most.max(1) as usize);
+        Trials { steps: Vec::new(), next_ms: ms(LEAD), most_at_once, checks_parts }
     }
 
     /// Each fault begins while the one before it lasts.
     fn add(&mut self, trial: Vec<Step>, random: &mut ChaCha8Rng) {
         let mut at_ms = self.next_ms;
-        for step in trial {
+        for (position, step) in trial.into_iter().enumerate() {
+            let awaits_recovery = self.checks_parts && position == 0;
             self.next_ms = self.next_ms.max(at_ms + step.for_ms);
             let later_ms = random.random_range(0..step.for_ms);
-            self.steps.push(Step { id: self.steps.len() as u64, at_ms, optional: true, ..step });
+            self.steps.push(Step {
+                id: self.steps.len() as u64,
+                at_ms,
+                optional: true,
+                awaits_recovery,
+                ..step
+            });
             at_ms += later_ms;
         }
         self.next_ms += ms(log_uniform(random, 0.02, 0.3));
@@ -130,14 +145,13 @@ impl Trials {
 }
 
 impl Drawer<'_> {
-    /// Returns whether the hunt has runs with trials. Services and Maelstrom's programs have runs of their own.
+    /// Returns whether the hunt has runs with trials. Maelstrom's programs have runs of their own.
     pub(super) fn has_trials(&self) -> bool {
         let menu = self.menu;
-        let backend = menu.plan().backend.kind().capabilities();
-        let starts_servers = backend.has_sockets() && !backend.is_attached();
+        let has_sockets = menu.plan().backend.kind().capabilities().has_sockets();
         let is_free = !menu.has_fixed_timing && self.is_free("time_limit");
         let has_faults = menu.faults.iter().any(|choice| choice.is_promised && suits_a_trial(choice));
-        starts_servers && menu.roles.is_empty() && is_free && has_faults
+        has_sockets && is_free && has_faults
     }
 
     /// Returns the runs that come before the drawn ones.
@@ -198,7 +212,7 @@ impl Drawer<'_> {
         let others = Vec::from_iter(promised.choose_multiple(random, OTHER_VARIETIES).copied().cloned());
         let others = supply(&scenario, &others).unwrap_or(supplied);
         let mut brief = Supply::of(others.iter().filter(|step| !step.fault.brings_down()).cloned(), nodes);
-        let mut trials = Trials::new(self.menu.settings.max_faults);
+        let mut trials = Trials::new(self.menu);
         let mut main_ids = Vec::new();
         for step in first {
             let step = self.with_length(step, nodes, Effect::Awaited, random);
@@ -226,12 +240,32 @@ impl Drawer<'_> {
         faults: &[Choice],
         random: &mut ChaCha8Rng,
     ) -> Option<Scenario> {
+        if self.args.run.containers.is_shared() {
+            return self.named_trials(scenario, random);
+        }
         let suits = !faults.is_empty() && faults.iter().all(suits_a_trial) && scenario.args.when.is_none();
         if !self.has_trials() || !suits || !random.random_bool(SHARE_OF_DRAWN_RUNS) {
             return None;
         }
         let supply = Supply::of(supply(scenario, faults)?, node_count(scenario)?);
-        let trials = Trials::new(self.menu.settings.max_faults);
+        let trials = Trials::new(self.menu);
+        Some(self.filled(scenario, trials, supply, time(self.kept_load(0.0)), random))
+    }
+
+    /// Returns the run with the user's own faults in trials, one at a time. Running containers and pods get no others.
+    fn named_trials(&self, scenario: &Scenario, random: &mut ChaCha8Rng) -> Option<Scenario> {
+        let faults = self.args.run.faults.clone()?;
+        let suits = |entry: &str| {
+            let ends_members =
+                |it: &Choice| matches!(it.class(), Some(FaultClass::Crash | FaultClass::Replace));
+            Choice::parse(entry.trim()).is_ok_and(|choice| suits_a_trial(&choice) || ends_members(&choice))
+        };
+        let is_free = !self.menu.has_fixed_timing && self.is_free("time_limit");
+        if !is_free || !faults.split(',').all(suits) || !random.random_bool(SHARE_OF_DRAWN_RUNS) {
+            return None;
+        }
+        let supply = Supply::of(supply_of(scenario, faults)?, node_count(scenario)?);
+        let trials = Trials { most_at_once: 1, ..Trials::new(self.menu) };
         Some(self.filled(scenario, trials, supply, time(self.kept_load(0.0)), random))
     }
 

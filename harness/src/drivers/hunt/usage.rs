@@ -8,6 +8,8 @@ use crate::drivers::failure_search::pool;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// A sample counts half as much after this many seconds, because the runs of a hunt change.
 const HALF_LIFE: f64 = 10.0;
+/// In seconds. One start fills the machine for less than this.
+const RECENT: f64 = 3.0;
 /// No run is added while a smaller share of the memory is available.
 const MIN_FREE_MEMORY: f64 = 0.3;
 const MAX_RUNS_PER_CORE: usize = 8;
@@ -43,6 +45,8 @@ impl Ticks {
 pub(super) struct Sampled {
     /// Of the whole machine, since the last sample.
     pub(super) busy_share: f64,
+    /// The same over the last few seconds.
+    pub(super) recent_busy_share: f64,
     /// An average over the recent samples.
     pub(super) cores_per_run: f64,
 }
@@ -50,13 +54,20 @@ pub(super) struct Sampled {
 pub(super) struct Usage {
     sampled: Instant,
     ticks: Option<Ticks>,
+    recent_busy_share: f64,
     busy_core_seconds: f64,
     run_seconds: f64,
 }
 
 impl Usage {
     pub(super) fn start() -> Self {
-        Usage { sampled: Instant::now(), ticks: Ticks::now(), busy_core_seconds: 0.0, run_seconds: 0.0 }
+        Usage {
+            sampled: Instant::now(),
+            ticks: Ticks::now(),
+            recent_busy_share: 0.0,
+            busy_core_seconds: 0.0,
+            run_seconds: 0.0,
+        }
     }
 
     /// Measures the machine with this many runs under way, if it is time for a new sample.
@@ -66,8 +77,9 @@ impl Usage {
         let now = Ticks::now()?;
         let before = self.ticks.replace(now)?;
         let busy_share = 1.0 - (now.idle - before.idle) / (now.all - before.all).max(1.0);
+        self.recent_busy_share += (busy_share - self.recent_busy_share) * (seconds / RECENT).min(1.0);
         let cores_per_run = self.add(seconds, busy_share * pool::cores() as f64, runs)?;
-        Some(Sampled { busy_share, cores_per_run })
+        Some(Sampled { busy_share, recent_busy_share: self.recent_busy_share, cores_per_run })
     }
 
     fn add(&mut self, seconds: f64, busy_cores: f64, runs: usize) -> Option<f64> {

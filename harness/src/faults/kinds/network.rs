@@ -12,12 +12,13 @@ pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);
 
 pub(crate) const CUT: &str = "cut";
 pub(crate) const RESET: &str = "reset";
+pub(crate) const CLOSE: &str = "close";
 pub(crate) const HALF_OPEN: &str = "half-open";
 pub(crate) const LATE: &str = "late";
 
 /// The varieties that act on the connections of clients and between roles. Their name determines what their
 /// conditions mean.
-pub(crate) const ON_CONNECTIONS: [&str; 4] = [CUT, RESET, HALF_OPEN, LATE];
+pub(crate) const ON_CONNECTIONS: [&str; 5] = [CUT, RESET, HALF_OPEN, LATE, CLOSE];
 pub(crate) const NEEDS_SOCKETS: &str = "it acts on TCP connections, which these servers do not have; use real \
     servers, or partition:unreachable or partition:one-client";
 
@@ -144,6 +145,9 @@ const TABLE: &[Definition<Draw<Conditions>>] = &[
         Some(Unit::Time),
         |amount, rng| Conditions { duplicate: share(None, 0.5, rng), ..late_by(amount, rng) },
     ),
+    Definition::opt_in(CLOSE, "ends one connection in order, at the call that --when names", None, |_, _| {
+        losing(1.0)
+    }),
 ];
 
 /// Returns what a variety holds back in place of applying its conditions, if anything.

@@ -17,7 +17,7 @@ use super::clients::Victim;
 use super::events::{POINT, RESTART, prelude_event};
 use super::outcome::{Healing, Injection};
 use crate::faults::call_links::{CallLinks, is_of_client};
-use crate::faults::kinds::network::RESET;
+use crate::faults::kinds::network::{CLOSE, LATE, RESET};
 use crate::faults::{Fault, NodeSelector, Step, Trigger};
 
 /// The file of a run that says how often each call was made during the load.
@@ -170,6 +170,7 @@ impl FaultRunner {
             Fault::PauseClient(_) => return Some(self.clients.pause(step.id, victim()?).await),
             _ if !step.acts_on_one_call() => return None,
             fault if fault.kind() == RESET => (Order::Resolve(step.id, Fate::Reset), "connections_reset"),
+            fault if fault.kind() == CLOSE => (Order::Resolve(step.id, Fate::Close), "connections_closed"),
             _ => (Order::Keep(step.id, caught.ends.clone()), "calls_held"),
         };
         Some(match self.order(order).await.caught {
@@ -187,12 +188,17 @@ impl FaultRunner {
         injection: &mut Injection,
     ) {
         let Ends { caller, callee } = caught.ends;
-        let is_end = |node: &String| *node == caller || *node == callee;
-        let stops_node = fault.brings_down() && fault.nodes().unwrap_or_default().iter().any(is_end);
+        let stops = |end: &String| fault.brings_down() && fault.nodes().unwrap_or_default().contains(end);
         // The kernel would still deliver what a dead process has sent.
-        let is_lost = !injection.is_skipped() && (stops_node || matches!(fault, Fault::KillClient(_)));
+        let fate = match fault {
+            _ if injection.is_skipped() => Fate::Pass,
+            Fault::KillClient(_) => Fate::Reset,
+            _ if stops(&caller) => Fate::Reset,
+            _ if stops(&callee) => Fate::Close,
+            _ => Fate::Pass,
+        };
         if !step.acts_on_one_call() {
-            self.order(Order::Resolve(step.id, if is_lost { Fate::Reset } else { Fate::Pass })).await;
+            self.order(Order::Resolve(step.id, fate)).await;
         }
         if let (Some(point), Injection::Installed(Json::Object(evidence))) = (step.call_point(), injection) {
             let call = CaughtCall { caller, callee, name: caught.call, was_answered: point.is_after };
@@ -240,6 +246,6 @@ fn aim(step: &mut Step, ends: &Ends, links: &CallLinks) {
         && step.acts_on_one_call()
     {
         let held_ms = conditions.delay.map_or(step.for_ms, |delay| delay.mean_us / 1000);
-        step.for_ms = if kind == RESET { 0 } else { held_ms };
+        step.for_ms = if kind == LATE { held_ms } else { 0 };
     }
 }

@@ -13,7 +13,11 @@ use crate::text::words::counted;
 impl Hunt {
     /// Renders the verdict and the first findings of the hunt stored in `dir`, in under 2 kB.
     pub fn brief(&self, dir: &Path, format: BriefFormat) -> String {
-        let failing = Vec::from_iter(self.findings.iter().filter(|finding| finding.fails()));
+        let groups = self.listed();
+        // If only a few fit, each is of another defect.
+        let leads = groups.iter().map(|(lead, _)| lead);
+        let all = leads.chain(groups.iter().flat_map(|(_, others)| others)).copied();
+        let failing = Vec::from_iter(all.filter(|finding| finding.fails()));
         fit(|room| {
             let shown = failing.iter().take(room.items);
             let doubt = self.doubt().map(|doubt| room.cut(&doubt));

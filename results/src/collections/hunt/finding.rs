@@ -1,5 +1,7 @@
 //! One finding of a hunt, and whether the hunt fails because of it.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::judgement::kind::FailureKind;
@@ -21,8 +23,14 @@ pub struct Finding {
     pub follows: Vec<String>,
     /// The fingerprint of the known finding from which only its faults set it apart.
     pub apart_from: Option<String>,
-    /// The fingerprint of a stronger anomaly in its run. Only that one is shrunk.
+    /// The fingerprint of a stronger anomaly in its run.
     pub beside: Option<String>,
+    /// The number of its runs that also had each other fingerprint. Versions before 0.5.0 stored none.
+    pub seen_with: BTreeMap<String, u64>,
+    /// The fingerprint that stands for its group, unless it does itself. Only that one is shrunk.
+    pub listed_under: Option<String>,
+    /// What happened, in a few words. Versions before 0.5.0 stored none.
+    pub title: String,
     /// The varieties that took effect before it in the first run.
     pub faults: Vec<String>,
     /// The workload of that run. Versions before 0.5.0 stored none.
@@ -55,6 +63,18 @@ impl Finding {
     /// Returns the fingerprint of its failure in the results of a run.
     pub fn failure(&self) -> &str {
         self.apart_from.as_ref().unwrap_or(&self.fingerprint)
+    }
+
+    /// Returns the anomaly or the kind with which its fingerprint begins.
+    pub(super) fn name(&self) -> &str {
+        let workload = format!(": {}", self.workload);
+        let of_anomaly = self.failure().strip_suffix(&workload);
+        of_anomaly.unwrap_or_else(|| self.fingerprint.split(':').next().unwrap_or_default())
+    }
+
+    /// Returns its title, or else its fingerprint.
+    pub(super) fn heading(&self) -> &str {
+        if self.title.is_empty() { &self.fingerprint } else { &self.title }
     }
 
     /// Returns the kind of that failure.

@@ -15,25 +15,24 @@ impl Hunt {
         let mut blocks = vec![format!("## Hunt of {}: {}", text(&self.target), self.verdict())];
         blocks.push(format!("{}. Exit code {}.", self.effort(), self.exit_code));
         blocks.extend(self.doubt().map(|doubt| text(&doubt)));
-        for fails in [true, false] {
-            for finding in self.findings.iter().filter(|finding| finding.fails() == fails) {
-                let remark = finding.remark().map(|remark| format!(" ({remark})")).unwrap_or_default();
-                blocks.push(format!("### {}", text(&(finding.fingerprint.clone() + &remark))));
-                blocks.push(text(&finding.sentence));
-                blocks.extend(finding.caveat().map(str::to_owned));
-                let facts = [
-                    ("Seen in", Some(self.frequency(finding))),
-                    ("Shrunk", finding.shrinking().map(str::to_owned)),
-                    ("Files", finding.folder.clone()),
-                ];
-                let fact =
-                    |(label, fact): (&str, Option<String>)| Some(format!("- {label}: {}\n", text(&fact?)));
-                blocks.push(
-                    facts.into_iter().filter_map(fact).collect::<String>()
-                        + "\n"
-                        + &fenced("sh", &visible_command(&finding.rerun)),
-                );
-            }
+        for (finding, related) in self.listed() {
+            let related = Vec::from_iter(related.iter().map(|other| other.fingerprint.as_str()));
+            let remark = finding.remark().map(|remark| format!(" ({remark})")).unwrap_or_default();
+            blocks.push(format!("### {}", text(&(finding.fingerprint.clone() + &remark))));
+            blocks.push(text(&finding.sentence));
+            blocks.extend(finding.caveat().map(str::to_owned));
+            let facts = [
+                ("Seen in", Some(self.frequency(finding))),
+                ("Also", Some(related.join("; ")).filter(|names| !names.is_empty())),
+                ("Shrunk", finding.shrinking().map(str::to_owned)),
+                ("Files", finding.folder.clone()),
+            ];
+            let fact = |(label, fact): (&str, Option<String>)| Some(format!("- {label}: {}\n", text(&fact?)));
+            blocks.push(
+                facts.into_iter().filter_map(fact).collect::<String>()
+                    + "\n"
+                    + &fenced("sh", &visible_command(&finding.rerun)),
+            );
         }
         if let Some(entries) = self.wanted_entries() {
             blocks.push(format!("### Known issues\n\n{TO_ACCEPT}\n\n{}", fenced("toml", &entries)));
@@ -52,7 +51,7 @@ impl Hunt {
         }
         blocks.push(table);
         blocks.extend(self.remarks().iter().map(|line| text(line) + "."));
-        blocks.extend(self.point_coverage().map(|line| upper_first(&line) + "."));
+        blocks.extend(self.coverage().iter().map(|line| upper_first(line) + "."));
         let gap = |(label, names): (String, Vec<String>)| {
             format!("- {}: {}\n", text(&upper_first(&label)), text(&names.join(", ")))
         };

@@ -1,6 +1,8 @@
 //! Joins the results of the shards of a hunt.
 
-use super::{Hunt, WarnedRun};
+use std::collections::BTreeMap;
+
+use super::{Hunt, Point, WarnedRun};
 use crate::collections::suite::campaign::{Plan, PlannedCase};
 use crate::record::expectation::Expectation;
 
@@ -61,12 +63,11 @@ impl Hunt {
         for (message, is_reached) in other.assertions {
             *self.assertions.entry(message).or_default() |= is_reached;
         }
-        for (name, point) in other.points {
-            let own = self.points.entry(name).or_default();
-            own.calls = own.calls.saturating_add(point.calls);
-            own.tried = own.tried.saturating_add(point.tried);
-            own.reached = own.reached.saturating_add(point.reached);
-        }
+        add_points(&mut self.points, other.points);
+        add_points(&mut self.call_points, other.call_points);
+        self.longest_outage_seconds = self.longest_outage_seconds.max(other.longest_outage_seconds);
+        self.undrawn_values.retain(|value| other.undrawn_values.contains(value));
+        self.spent_faults.extend(other.spent_faults);
         let mut taken = Vec::new();
         for mut finding in other.findings {
             let Some(at) = self.findings.iter().position(|own| own.fingerprint == finding.fingerprint) else {
@@ -77,6 +78,11 @@ impl Hunt {
             let own = &mut self.findings[at];
             if own.weight == finding.weight {
                 own.count = own.count.saturating_add(finding.count);
+                for (fingerprint, runs) in &finding.seen_with {
+                    let sum = own.seen_with.entry(fingerprint.clone()).or_default();
+                    *sum = sum.saturating_add(*runs);
+                }
+                finding.seen_with.clone_from(&own.seen_with);
                 own.awaits_repeat &= finding.awaits_repeat;
                 finding.awaits_repeat = own.awaits_repeat;
                 own.seconds = own.seconds.min(finding.seconds);
@@ -91,6 +97,15 @@ impl Hunt {
             }
         }
         taken
+    }
+}
+
+fn add_points(points: &mut BTreeMap<String, Point>, others: BTreeMap<String, Point>) {
+    for (name, point) in others {
+        let own = points.entry(name).or_default();
+        own.calls = own.calls.saturating_add(point.calls);
+        own.tried = own.tried.saturating_add(point.tried);
+        own.reached = own.reached.saturating_add(point.reached);
     }
 }
 

@@ -2,12 +2,13 @@
 
 mod brief;
 mod finding;
+mod groups;
 mod junit;
 mod markdown;
 mod merge;
 mod page;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -105,6 +106,14 @@ pub struct Hunt {
     pub assertions: BTreeMap<String, bool>,
     /// The moments among the servers' file operations, each as a trigger.
     pub points: BTreeMap<String, Point>,
+    /// The same among the network calls of the user's code.
+    pub call_points: BTreeMap<String, Point>,
+    /// The longest time for which a fault kept a node stopped, paused or cut off.
+    pub longest_outage_seconds: f64,
+    /// The values of `hunt.vary` that no tested run had, each as `name=value`.
+    pub undrawn_values: Vec<String>,
+    /// The faults that were not injected again after they had preceded a finding.
+    pub spent_faults: BTreeSet<String>,
     /// In the order of their discovery.
     pub findings: Vec<Finding>,
     /// Why the results are incomplete.
@@ -163,7 +172,7 @@ pub struct Measured {
     pub start_seconds: f64,
     /// The busy cores of the machine, for each run.
     pub cores_per_run: f64,
-    /// Without faults and without a limit on the rate.
+    /// Without faults, and up to the rate of the first run.
     pub operations_per_second: f64,
     /// The 99th percentile in that run.
     pub latency_seconds: f64,
@@ -185,7 +194,7 @@ pub struct Cell {
     pub failed: u64,
 }
 
-/// What a hunt has done at one moment among the file operations.
+/// What a hunt has done at one moment among the file operations or network calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Point {
@@ -323,8 +332,9 @@ impl Hunt {
         self.absent_known.first().filter(|_| is_whole && !self.findings.iter().any(Finding::fails))
     }
 
-    /// Sets the exit code.
+    /// Sets the exit code and the groups of findings.
     pub fn conclude(&mut self) {
+        self.note_groups();
         let has = |code: u8| self.findings.iter().any(|finding| finding.exit_code() == code);
         self.exit_code = match self.weakness() {
             _ if has(exit_code::INVALID) || self.vanished().is_some() => exit_code::INVALID,
@@ -396,7 +406,7 @@ impl Hunt {
 
     /// Returns a few words such as `2 findings`.
     pub fn verdict(&self) -> String {
-        let failing = self.findings.iter().filter(|finding| finding.fails()).count();
+        let failing = self.listed().iter().filter(|(lead, _)| lead.fails()).count();
         match self.exit_code {
             exit_code::INVALID if failing == 0 => "a known issue no longer occurs".to_owned(),
             exit_code::INVALID => counted(failing as u64, "finding"),
@@ -421,23 +431,6 @@ impl Hunt {
         format!("{} of {}, first after {:.1} s", finding.count, counted(self.runs, "run"), finding.seconds)
     }
 
-    /// Returns the findings that are listed on their own, each with the weaker anomalies of its run. Those that fail
-    /// the hunt come first.
-    pub fn listed(&self) -> Vec<(&Finding, Vec<&Finding>)> {
-        let weaker_of =
-            |main: &Finding| self.findings.iter().filter(|other| self.main_of(other) == Some(main)).collect();
-        let own = || self.findings.iter().filter(|finding| self.main_of(finding).is_none());
-        let failing = own().filter(|finding| finding.fails());
-        let apart = own().filter(|finding| !finding.fails());
-        failing.chain(apart).map(|finding| (finding, weaker_of(finding))).collect()
-    }
-
-    /// Returns the stronger anomaly under which a finding is listed.
-    fn main_of(&self, finding: &Finding) -> Option<&Finding> {
-        let main = finding.beside.as_ref().filter(|_| finding.fails())?;
-        self.findings.iter().find(|it| it.fingerprint == *main && it.fails() && it.beside.is_none())
-    }
-
     /// Returns the varieties that took effect in a run.
     fn reached_varieties(&self) -> Vec<&String> {
         self.varieties.iter().filter(|name| self.total(name).runs > 0).collect()
@@ -451,7 +444,8 @@ impl Hunt {
         let varieties = self.varieties.iter().filter(|name| self.total(name).runs == 0);
         let assertions = self.assertions.iter().filter(|(_, is_reached)| !**is_reached);
         let points = |is_tried: bool| {
-            let missed = self.points.iter().filter(|(_, it)| it.reached == 0 && (it.tried > 0) == is_tried);
+            let all = self.points.iter().chain(&self.call_points);
+            let missed = all.filter(|(_, it)| it.reached == 0 && (it.tried > 0) == is_tried);
             missed.map(|(name, _)| name.clone()).collect()
         };
         let mut gaps = vec![
@@ -461,6 +455,8 @@ impl Hunt {
             ("assertions never reached".to_owned(), assertions.map(|(message, _)| message.clone()).collect()),
             ("points never reached".to_owned(), points(true)),
             ("points not tried".to_owned(), points(false)),
+            ("values of `vary` never drawn".to_owned(), self.undrawn_values.clone()),
+            ("faults left out after their finding".to_owned(), self.spent_faults.iter().cloned().collect()),
         ];
         let untested = format!(
             "{} not counted as tested, such as",
@@ -472,21 +468,27 @@ impl Hunt {
         gaps
     }
 
-    /// Returns how many points among the file operations were tested, if any were seen.
-    pub fn point_coverage(&self) -> Option<String> {
-        let tried = || self.points.values().filter(|point| point.tried > 0);
-        let (seen, missed) = (self.points.len(), tried().filter(|point| point.reached == 0).count());
-        (seen > 0).then(|| {
-            format!(
-                "points at file operations: {seen} seen, {} tried, {missed} of these never reached",
-                tried().count()
-            )
-        })
+    /// Returns lines that say how many points were tested, and how long the outages were.
+    pub fn coverage(&self) -> Vec<String> {
+        let of_points = |(place, points): (&str, &BTreeMap<String, Point>)| {
+            let seen = points.len();
+            let tried = points.values().filter(|point| point.tried > 0).count();
+            let missed = points.values().filter(|point| point.tried > 0 && point.reached == 0).count();
+            (seen > 0).then(|| {
+                format!("points at {place}: {seen} seen, {tried} tried, {missed} of these never reached")
+            })
+        };
+        let kinds = [("file operations", &self.points), ("network calls", &self.call_points)];
+        let mut lines = Vec::from_iter(kinds.into_iter().filter_map(of_points));
+        let outage = self.longest_outage_seconds;
+        lines.extend((outage > 0.0).then(|| format!("longest outage tried: {outage:.1} s")));
+        lines
     }
 
     /// Returns the measurements as a sentence.
     pub fn speed(&self) -> Option<String> {
-        let Measured { operations_per_second: rate, failover_seconds: failover, .. } = self.measured?;
+        let Measured { operations_per_second: rate, failover_seconds: failover, .. } =
+            self.measured.filter(|it| it.operations_per_second > 0.0)?;
         let failover =
             failover.map_or("no failover seen".to_owned(), |time| format!("failover in {time:.2} s"));
         Some(format!("{rate:.0} operations/s without faults; {failover}"))

@@ -6,6 +6,7 @@ use super::{Finding, Hunt};
 use crate::collections::suite::address;
 use crate::judgement::known::wanted::as_toml;
 use crate::outputs::page::{Page, script_json};
+use crate::text::words::upper_first;
 use crate::text::{visible, visible_command};
 
 impl Hunt {
@@ -14,10 +15,18 @@ impl Hunt {
         // A stored name must not become a link to another site.
         let folder =
             |finding: &Finding| finding.folder.as_ref().map(|folder| format!("./{}", address(folder)));
-        let weaker = |finding: &Finding| json!({"fingerprint": visible(&finding.fingerprint), "folder": folder(finding)});
+        let related = |finding: &Finding| {
+            json!({
+                "title": visible(finding.heading()),
+                "fingerprint": visible(&finding.fingerprint),
+                "runs": finding.count,
+                "folder": folder(finding),
+            })
+        };
         let finding = |(finding, others): (&Finding, Vec<&Finding>)| {
             json!({
                 "fingerprint": visible(&finding.fingerprint),
+                "title": visible(finding.heading()),
                 "sentence": visible(&finding.sentence),
                 "remark": finding.remark().as_deref().map(visible),
                 "sign": finding.sign(),
@@ -27,7 +36,7 @@ impl Hunt {
                 "shrunk": finding.shrinking().map(visible),
                 "rerun": visible_command(&finding.rerun),
                 "folder": folder(finding),
-                "also": others.into_iter().map(weaker).collect::<Vec<Value>>(),
+                "also": others.into_iter().map(related).collect::<Vec<Value>>(),
             })
         };
         let (title, effort) =
@@ -39,7 +48,7 @@ impl Hunt {
             "seed": self.seed.to_string(),
             "effort": effort,
             "speed": self.speed(),
-            "points": self.point_coverage().map(|line| crate::text::words::upper_first(&line) + "."),
+            "coverage": Vec::from_iter(self.coverage().iter().map(|line| upper_first(line) + ".")),
             "remarks": Vec::from_iter(self.remarks().iter().map(|line| format!("{}.", visible(line)))),
             "doubt": self.doubt().as_deref().map(visible),
             "findings": self.listed().into_iter().map(finding).collect::<Vec<Value>>(),

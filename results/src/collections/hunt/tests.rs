@@ -104,6 +104,48 @@ fn a_weaker_anomaly_is_listed_under_the_main_one_of_its_run() {
     assert_eq!(names, [("main", 1), ("orphan", 0), ("apart", 0)]);
 }
 
+/// Returns the groups of a hunt of 100 runs, given the fingerprints that occurred together and how often.
+fn groups(runs: &[(&[&str], u64)]) -> Vec<Vec<String>> {
+    let mut hunt = tested(100);
+    let all = BTreeMap::from([(Hunt::ANY.to_owned(), Cell { runs: 100, ..Cell::default() })]);
+    hunt.cells.insert(String::new(), all);
+    for (names, count) in runs {
+        for name in *names {
+            let seen_with = names.iter().filter(|other| *other != name).map(|it| ((*it).to_owned(), *count));
+            let seen =
+                Finding { count: *count, seen_with: seen_with.collect(), ..finding(name, Weight::Counts) };
+            hunt.join(Hunt { findings: vec![seen], ..Hunt::default() });
+        }
+    }
+    let names = |(lead, others): (&Finding, Vec<&Finding>)| {
+        Vec::from_iter([lead].into_iter().chain(others).map(|it| it.fingerprint.clone()))
+    };
+    hunt.listed().into_iter().map(names).collect()
+}
+
+#[test]
+fn failures_that_occur_together_are_one_finding_under_their_anomaly() {
+    let [invariant, lost, reused, crash] =
+        ["broken-invariant: entry", "lost: set", "token-reused: lock", "server-crash: index"];
+    let runs: [(&[&str], _); 4] =
+        [(&[invariant], 20), (&[invariant, lost], 5), (&[invariant, reused], 1), (&[invariant, crash], 3)];
+    assert_eq!(groups(&runs), [[lost, invariant, reused, crash]]);
+    assert_eq!(groups(&[(&[reused], 1), (&["token-reused: locks"], 1)]).len(), 1);
+}
+
+#[test]
+fn independent_bugs_stay_apart_although_they_meet() {
+    let [stale, lost, error] = ["stale-read: set", "lost: set", "log-error: KeyError"];
+    for runs in [
+        &[(&[stale][..], 20), (&[lost], 10), (&[stale, lost, "overtaken: set"], 2)][..],
+        &[(&[stale], 95), (&[stale, lost], 5)],
+        &[(&[error], 50), (&[error, lost], 2)],
+        &[(&["assertion: stock", "assertion: price"], 5)],
+    ] {
+        assert_eq!(groups(runs).len(), 2, "{runs:?}");
+    }
+}
+
 #[test]
 fn shards_join_by_fingerprint_and_a_finding_that_counts_wins() {
     let of = |weight, third| {

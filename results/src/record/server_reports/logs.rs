@@ -285,9 +285,9 @@ fn python_position(frame: &str) -> Option<String> {
 pub(super) fn names_exception(line: &str) -> bool {
     let name = bare(line).split(':').next().unwrap_or_default();
     let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte));
-    is_name
-        && (name.contains('.') || name.contains(|c: char| c.is_ascii_lowercase()))
-        && name.starts_with(char::is_alphabetic)
+    // A plain word may be the first line of a server whose traceback a kill has cut off.
+    let has_both_cases = name.contains(char::is_lowercase) && name.contains(char::is_uppercase);
+    is_name && (name.contains('.') || has_both_cases) && name.starts_with(char::is_alphabetic)
 }
 
 /// The Go helper for jobs recovers from a panic and repeats it, which the runtime notes after the message.

@@ -203,8 +203,10 @@ impl Connection {
     /// Carries out the decision on a held call, once there is one.
     fn poll_gate(&mut self, cx: &Context<'_>) {
         let Some(fate) = self.gate.as_ref().and_then(|gate| gate.poll(cx.waker())) else { return };
-        if fate == Fate::Reset {
-            self.reset();
+        match fate {
+            Fate::Pass => {}
+            Fate::Reset => self.reset(),
+            Fate::Close => self.abort(ServerEnd::Closed(None)),
         }
         self.release_call();
     }

@@ -8,7 +8,7 @@ mod place;
 
 use std::path::Path;
 
-use results::internal::{Container, Deployment, escaped, fenced};
+use results::internal::{CaughtCall, Container, Deployment, escaped, fenced};
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 use results::text::visible_lines;
 
@@ -45,6 +45,10 @@ impl PlainFault {
         };
         Some(match (attempt.class.as_str(), attempt.nodes.as_slice()) {
             (_, []) => return None,
+            // No plain command stops a caller at one call. A callee usually loses its data at any moment.
+            (_, nodes) if CaughtCall::of(attempt).is_some_and(|call| !nodes.contains(&call.callee)) => {
+                return None;
+            }
             ("kill", _) => PlainFault::Kill,
             ("crash", _) => PlainFault::Crash,
             ("terminate", _) => PlainFault::Terminate,

@@ -8,7 +8,6 @@ use super::*;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::drivers::hunt::appeal::Appeal;
 use crate::drivers::hunt::draw::Drawn;
-use crate::drivers::hunt::menu::Menu;
 use crate::drivers::hunt::menu::tests::prepared_as_given;
 
 /// Returns the runs that a hunt performs before it draws any.

@@ -6,10 +6,15 @@ use network::{CLIENTS, client_number};
 use super::ClusterInfo;
 use crate::engine::lookup::PlanError;
 use crate::faults::call_links::CallLinks;
-use crate::faults::{Schedule, Step};
+use crate::faults::kinds::network::CLOSE;
+use crate::faults::{Fault, Schedule, Step};
 
 pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
     for step in &schedule.steps {
+        if matches!(&step.fault, Fault::Network { kind, .. } if kind == CLOSE) && !step.acts_on_one_call() {
+            let problem = "`network:close` needs a call to act on; add, for example, `--when after:call`";
+            return Err(PlanError::Bad(problem.to_owned()));
+        }
         if let Some(point) = step.call_point()
             && let Some(problem) = problem(step, point, cluster)
         {

@@ -3,7 +3,7 @@
 use ::network::{Conditions, client_number};
 
 use super::{ClusterInfo, PlanError, unavailable_message};
-use crate::faults::kinds::network::{self, CUT, HALF_OPEN, LATE, RESET};
+use crate::faults::kinds::network::{self, CLOSE, CUT, HALF_OPEN, LATE, RESET};
 use crate::faults::place::Request;
 use crate::faults::spec::CUSTOM;
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Schedule};
@@ -34,7 +34,9 @@ pub(super) fn drawable(requests: &[Request], cluster: &ClusterInfo<'_>) -> Vec<R
         FaultSpec::OnNodes(on_nodes) if uses_proxy(spec, cluster) || on_nodes.acts_on_connections() => {
             // A random server would often be a replica that no client uses.
             let aim = on_nodes.aim.or(Some(NodeSelector::All));
-            let is_wanted = |name: &&str| on_nodes.kind.as_deref().map_or(*name != CUT, |kind| kind == *name);
+            let is_wanted = |name: &&str| {
+                on_nodes.kind.as_deref().map_or(![CUT, CLOSE].contains(name), |kind| kind == *name)
+            };
             let narrowed =
                 |name: &str| NodeFaultSpec { kind: Some(name.to_owned()), aim, ..on_nodes.clone() };
             network::on_endpoints().filter(is_wanted).map(narrowed).map(FaultSpec::OnNodes).collect()
@@ -127,7 +129,7 @@ fn problem_on_endpoints(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<Stri
 fn problem_in_proxy(kind: &str, conditions: &Conditions) -> Option<String> {
     let (Conditions { delay, loss, reorder, rate_kbit, .. }, none) = (*conditions, Conditions::default());
     let (used, names) = match kind {
-        CUT | RESET | HALF_OPEN => (Conditions { loss, ..none }, "`loss`"),
+        CUT | RESET | CLOSE | HALF_OPEN => (Conditions { loss, ..none }, "`loss`"),
         LATE if reorder == 0.0 => {
             return Some("it needs the share of late requests in `reorder`".to_owned());
         }

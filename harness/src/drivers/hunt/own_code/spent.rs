@@ -1,0 +1,96 @@
+//! Keeps one weakness from taking the budget.
+//!
+//! A dependency may lose writes in every failover, as its manual says, and each such run ends early or waits a minute
+//! for the data. The fault that preceded a finding is therefore not injected into that part again. If it struck at a
+//! call, only that point is left out at first, and all of them once another point repeats the finding.
+
+use std::collections::BTreeSet;
+
+use results::internal::Hunt;
+
+use super::points;
+use crate::drivers::failure_search::moment::Moment;
+use crate::drivers::failure_search::sample::Sample;
+use crate::drivers::varieties::variety;
+use crate::engine::plan::Plan;
+use crate::faults::Step;
+
+/// In ms. A write that a fault loses can have been acknowledged this long before it.
+const JUST_BEFORE: u64 = 100;
+
+/// A kind of trial.
+#[derive(PartialEq)]
+struct Kind {
+    variety: String,
+    is_at_call: bool,
+    /// The nodes among which it chooses, or none if it may hit any.
+    nodes: Vec<String>,
+}
+
+impl Kind {
+    fn of(step: &Step) -> Self {
+        let nodes = step.among.as_ref().map(|place| place.nodes.as_slice()).or(step.fault.nodes());
+        Kind {
+            variety: variety(step.fault.class().name(), Some(&step.fault.kind())),
+            is_at_call: step.call_point().is_some(),
+            nodes: nodes.unwrap_or_default().to_vec(),
+        }
+    }
+
+    fn includes(&self, other: &Kind) -> bool {
+        let shares_node =
+            self.nodes == other.nodes || self.nodes.iter().any(|node| other.nodes.contains(node));
+        self.variety == other.variety && self.is_at_call == other.is_at_call && shares_node
+    }
+
+    fn label(&self) -> String {
+        let nodes =
+            if self.nodes.is_empty() { String::new() } else { format!(" of {}", self.nodes.join(" or ")) };
+        let moment = if self.is_at_call { " at calls" } else { "" };
+        format!("{}{nodes}{moment}", self.variety)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Spent {
+    kinds: Vec<Kind>,
+    /// Each point with the label of its kind.
+    points: BTreeSet<(String, String)>,
+    /// Each fingerprint that a named point has shown, with the label of its kind.
+    shown: BTreeSet<(String, String)>,
+}
+
+impl Spent {
+    pub(super) fn has(&self, step: &Step) -> bool {
+        let kind = Kind::of(step);
+        let has_point =
+            step.call_point().is_some_and(|it| self.points.contains(&(points::name(it), kind.label())));
+        has_point || self.kinds.iter().any(|spent| spent.includes(&kind))
+    }
+
+    pub(super) fn note(&mut self, plan: &Plan, sample: &Sample, hunt: &mut Hunt) {
+        // An error in a log neither ends a run nor makes it wait.
+        let mut costly = sample.failures.iter().filter(|it| it.kind.is_violation() || it.rests_on_wait);
+        let Some(failure) = costly.find(|it| it.kind.blames_system()) else { return };
+        let Some(step) = suspect(plan, &failure.moment).filter(|step| !self.has(step)) else { return };
+        let kind = Kind::of(step);
+        match step.call_point() {
+            Some(point) if point.name.is_empty() => {}
+            Some(point) if self.shown.insert((failure.fingerprint.clone(), kind.label())) => {
+                self.points.insert((points::name(point), kind.label()));
+            }
+            _ => {
+                hunt.spent_faults.insert(kind.label());
+                self.kinds.push(kind);
+            }
+        }
+    }
+}
+
+/// Returns the last step that began while the system still behaved correctly.
+fn suspect<'p>(plan: &'p Plan, moment: &Moment) -> Option<&'p Step> {
+    let earlier = || moment.began_ms.iter().filter(|(_, began)| *began <= moment.at_ms);
+    let (id, _) =
+        earlier().rfind(|(_, began)| *began <= moment.since_ms + JUST_BEFORE).or(earlier().next())?;
+    plan.schedule.steps.iter().find(|step| step.id == *id)
+}

@@ -1,0 +1,99 @@
+//! What the plan must contain, whatever the order of its runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use results::internal::{Failure, FailureKind, Measured};
+
+use super::*;
+use crate::drivers::failure_search::moment::Moment;
+use crate::drivers::failure_search::sighting::Sighting;
+use crate::drivers::hunt::menu::tests::prepared_as_given;
+use crate::faults::{FaultClass, Step};
+
+const SERVICE: &str = "workloads = ['jobs']
+    client = { role = 'broker', protocol = 'json-lines', command = ['true'] }
+    role.broker = { command = 'true', port = 1 }
+    role.worker = { command = 'true', count = 2, restart = 'always' }";
+
+/// Gives `test` the plan of a service whose workers have called their broker.
+fn with_plan(hunt_table: &str, flags: &str, test: impl FnOnce(&mut OwnCode, &Drawer<'_>)) {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("service.toml");
+    std::fs::write(&file, format!("{SERVICE}\n{hunt_table}")).unwrap();
+    let (args, base, menu) = &prepared_as_given(&format!("{} {flags}", file.display()));
+    let measured = Measured { start_seconds: 1.0, operations_per_second: 100.0, ..Measured::default() };
+    let drawer = Drawer { args, base, menu, measured, speeds: BTreeMap::new(), longest: 50.0, room: 300.0 };
+    let mut plan = OwnCode::of(menu).unwrap();
+    let mut sample = Sample::default();
+    sample.calls.network = serde_json::from_str(
+        r#"[{"caller": "worker-1", "callee": "broker-1", "call": "BLPOP", "calls": 90, "connections": 3},
+            {"caller": "worker-2", "callee": "broker-1", "call": "AUTH", "calls": 3, "connections": 3}]"#,
+    )
+    .unwrap();
+    plan.note(&drawer.calm(0), Some(&sample), &mut Hunt::default());
+    test(&mut plan, &drawer);
+}
+
+fn runs(plan: &mut OwnCode, drawer: &Drawer<'_>, pace: Pace, count: u64) -> Vec<Drawn> {
+    let turns = (0..count).filter_map(|seed| plan.next(pace, seed, drawer));
+    turns.filter_map(|turn| if let Turn::Run(drawn) = turn { Some(*drawn) } else { None }).collect()
+}
+
+fn first_steps(plan: &mut OwnCode, drawer: &Drawer<'_>) -> Vec<Step> {
+    let all = [Pace::Busy, Pace::Waiting].into_iter().flat_map(|pace| runs(plan, drawer, pace, 8));
+    all.flat_map(|run| run.scenario.steps().to_vec()).collect()
+}
+
+#[test]
+fn the_first_runs_have_every_outage_and_every_fault_at_each_call() {
+    with_plan("", "", |plan, drawer| {
+        let steps = first_steps(plan, drawer);
+        assert!(steps.iter().all(|step| step.awaits_recovery));
+        let outages = steps.iter().filter(|step| step.place_name() == Some("broker") && !step.optional);
+        let outages =
+            BTreeSet::from_iter(outages.map(|it| (it.fault.brings_down(), it.idle_ms > 0, it.for_ms)));
+        assert_eq!(outages.len(), 2 * 2 * 3, "{outages:?}");
+        for point in ["after:call(worker->broker: BLPOP)", "before:call(worker->broker: AUTH)@reconnect"] {
+            let at_point =
+                steps.iter().filter(|it| it.call_point().map(points::name).as_deref() == Some(point));
+            let faults =
+                BTreeSet::from_iter(at_point.map(|step| step.fault.label().replace("close", "reset")));
+            assert_eq!(Vec::from_iter(faults), ["crash:one", "kill:one", "network:late", "network:reset"]);
+        }
+    });
+}
+
+#[test]
+fn it_keeps_to_the_promises_and_spares_what_the_user_names() {
+    with_plan("hunt.survives = ['kill@worker']", "--spare worker-1", |plan, drawer| {
+        let steps = first_steps(plan, drawer);
+        assert!(!steps.is_empty());
+        for step in steps {
+            assert_eq!(step.fault.class(), FaultClass::Kill);
+            assert!(step.call_point().is_none_or(|point| point.prelude == calls::Prelude::None));
+            assert_eq!(step.among.unwrap().nodes, ["worker-2"]);
+        }
+    });
+}
+
+#[test]
+fn a_fault_that_has_shown_its_finding_is_left_out_only_on_that_part() {
+    with_plan("", "", |plan, drawer| {
+        let kills = |step: &Step, role| {
+            step.fault.class() == FaultClass::Kill && step.place_name() == Some(role) && !step.has_point()
+        };
+        let earlier = runs(plan, drawer, Pace::Busy, 4);
+        let run = earlier.iter().find(|run| kills(&run.scenario.steps()[0], "broker")).unwrap();
+        let failure = Failure::new(FailureKind::Anomaly, "jobs", String::new());
+        let moment =
+            Moment { at_ms: 9000, since_ms: 950, began_ms: vec![(0, 1000), (1, 3000)], ..Moment::default() };
+        let sample = Sample { failures: vec![Sighting { failure, moment }], ..Sample::default() };
+        let mut hunt = Hunt::default();
+        plan.note(run, Some(&sample), &mut hunt);
+        assert_eq!(Vec::from_iter(hunt.spent_faults), ["kill of broker-1"]);
+        let later = [first_steps(plan, drawer), first_steps(plan, drawer)].concat();
+        assert!(
+            later.iter().any(|step| kills(step, "worker")) && !later.iter().any(|step| kills(step, "broker"))
+        );
+    });
+}
