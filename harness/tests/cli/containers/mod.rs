@@ -14,12 +14,14 @@
 //! | `stock`, `topologies` | each product as its image starts it; replicas, proxies, TLS and slow starts |
 //! | `shared_servers`, `secrets` | the data of built-in clients in running containers; what a run masks |
 //! | `disks` | a power failure keeps what it keeps on local nodes |
+//! | `calls` | faults at the calls between containers |
 //! | `sidecars` | their security options, and their restarts |
 //! | `reported` | the projects that once got a wrong result, from files outside the repository |
 //! | `endings` | no ending leaves a resource or a fault |
 
 mod advice;
 mod awkward;
+mod calls;
 mod commands;
 mod disks;
 mod endings;

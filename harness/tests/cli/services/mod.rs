@@ -1,5 +1,6 @@
 //! Services with several parts, and what tests of their libraries need.
 
+pub mod calls;
 mod connections;
 mod jobs;
 mod locks;
