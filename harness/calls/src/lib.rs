@@ -20,7 +20,7 @@ mod watch;
 
 pub use counts::{CallCount, Ends};
 pub use gate::{Fate, Gate};
-pub use point::{CallPoint, PointError, Prelude};
+pub use point::{CallPoint, PointError, Prelude, Stage};
 pub use protocols::Opening;
 pub use tap::{Side, Tap, Verdict};
 pub use watch::{Caught, Order, Report, Trap, Watch};

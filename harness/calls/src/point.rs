@@ -13,8 +13,8 @@ const ARROW: &str = "->";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct CallPoint {
-    /// Whether the callee has answered. The caller has no answer in either case.
-    pub is_after: bool,
+    /// How far the call has come.
+    pub stage: Stage,
     /// The role or node that makes the call, or `clients`. It is empty if any will do.
     pub caller: String,
     /// The same for the one that gets the call.
@@ -25,6 +25,30 @@ pub struct CallPoint {
     pub occurrence: u32,
     /// What brings the call about.
     pub prelude: Prelude,
+}
+
+/// How far a call has come. The caller never has its whole answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// The callee does not have the request.
+    Before,
+    /// The callee has answered.
+    After,
+    /// The caller lacks only the last bytes of the answer.
+    During,
+}
+
+impl Stage {
+    /// In the order of time.
+    pub const ALL: [Stage; 3] = [Stage::Before, Stage::After, Stage::During];
+
+    fn word(self) -> &'static str {
+        match self {
+            Stage::Before => "before",
+            Stage::After => "after",
+            Stage::During => "during",
+        }
+    }
 }
 
 /// What a step does to the caller before it waits for the call.
@@ -45,7 +69,9 @@ pub enum PointError {
     #[error("a trigger has at most {MAX_BYTES} bytes; the first words of a call's name are enough")]
     TooLong,
     /// It has another beginning.
-    #[error("a network call begins with `before:call` or `after:call`, as in `after:call(EXEC)`")]
+    #[error(
+        "a network call begins with `before:call`, `after:call` or `during:call`, as in `after:call(EXEC)`"
+    )]
     Beginning,
     /// Its parenthesis is not closed.
     #[error("`)` is missing; write, for example, `after:call(worker->broker: BLPOP)`")]
@@ -72,7 +98,7 @@ impl CallPoint {
     /// Returns the point before the next call of any kind.
     pub fn any() -> Self {
         CallPoint {
-            is_after: false,
+            stage: Stage::Before,
             caller: String::new(),
             callee: String::new(),
             name: String::new(),
@@ -121,11 +147,8 @@ impl FromStr for CallPoint {
         if text.len() > MAX_BYTES {
             return Err(PointError::TooLong);
         }
-        let (is_after, rest) = match text.trim().split_once(':') {
-            Some(("after", rest)) => (true, rest),
-            Some(("before", rest)) => (false, rest),
-            _ => return Err(PointError::Beginning),
-        };
+        let (word, rest) = text.trim().split_once(':').ok_or(PointError::Beginning)?;
+        let stage = Stage::ALL.into_iter().find(|it| it.word() == word).ok_or(PointError::Beginning)?;
         let rest = rest.trim().strip_prefix("call").ok_or(PointError::Beginning)?.trim();
         let (inside, ending) = match rest.strip_prefix('(') {
             Some(rest) => rest.rsplit_once(')').ok_or(PointError::Unclosed)?,
@@ -134,7 +157,7 @@ impl FromStr for CallPoint {
         let (caller, callee, name) = split_ends(inside).unwrap_or(("", "", inside));
         let (occurrence, prelude) = parse_ending(ending).ok_or(PointError::Ending)?;
         Ok(CallPoint {
-            is_after,
+            stage,
             caller: caller.to_owned(),
             callee: callee.to_owned(),
             name: name.trim().to_owned(),
@@ -147,7 +170,7 @@ impl FromStr for CallPoint {
 impl fmt::Display for CallPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let CallPoint { caller, callee, name, .. } = self;
-        f.write_str(if self.is_after { "after:call" } else { "before:call" })?;
+        write!(f, "{}:call", self.stage.word())?;
         let has_ends = !caller.is_empty() || !callee.is_empty() || split_ends(name).is_some();
         match (has_ends, name.is_empty()) {
             (true, true) => write!(f, "({caller}{ARROW}{callee})")?,

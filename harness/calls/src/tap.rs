@@ -4,8 +4,12 @@ use std::collections::BTreeSet;
 
 use crate::counts::{Ends, MAX_NAMES};
 use crate::gate::{Fate, Gate};
+use crate::point::Stage;
 use crate::protocols::{Call, Opening, Reader};
 use crate::watch::{Caught, Wanted, Watch};
+
+/// The most bytes that `during:` holds. They reach past the end marks of PostgreSQL and of chunked HTTP.
+const LAST_BYTES: usize = 8;
 
 /// The end that has sent some bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +36,7 @@ pub enum Verdict {
 /// A call whose answer a trap wants.
 struct Awaited {
     step: u64,
+    stage: Stage,
     call: String,
     answers_ahead: usize,
 }
@@ -102,12 +107,12 @@ impl Tap {
                 continue;
             }
             match state.offer(&self.ends, &name) {
-                Some(Wanted::Request(step)) => {
+                Some(Wanted { step, stage: Stage::Before }) => {
                     let gate = state.catch(step, Caught { ends: self.ends.clone(), call: name });
                     held = gate.map(|gate| (start, gate));
                 }
-                Some(Wanted::Answer(step)) => {
-                    self.awaited.get_or_insert(Awaited { step, call: name, answers_ahead });
+                Some(Wanted { step, stage }) => {
+                    self.awaited.get_or_insert(Awaited { step, stage, call: name, answers_ahead });
                 }
                 None => {}
             }
@@ -120,7 +125,11 @@ impl Tap {
         let awaited = self.awaited.as_mut()?;
         let earlier = &ends[..ends.len().min(awaited.answers_ahead)];
         awaited.answers_ahead -= earlier.len();
-        let from = earlier.last().copied().unwrap_or(0);
+        let mut from = earlier.last().copied().unwrap_or(0);
+        if awaited.stage == Stage::During {
+            let end = if self.reader.knows_protocol() { *ends.get(earlier.len())? } else { bytes.len() };
+            from = end - (end - from).div_ceil(2).min(LAST_BYTES);
+        }
         let Awaited { step, call, .. } =
             self.awaited.take_if(|it| it.answers_ahead == 0 && from < bytes.len())?;
         let gate = self.watch.state().catch(step, Caught { ends: self.ends.clone(), call })?;

@@ -247,3 +247,13 @@ fn a_point_is_read_as_people_type_it() {
         assert_eq!(typed.parse::<CallPoint>().map(String::from), read.map(str::to_owned));
     }
 }
+
+#[test]
+fn a_point_during_an_answer_holds_only_its_last_bytes() {
+    assert_eq!(held("during:call(GET)", &redis()).unwrap(), "ast\r\n");
+    assert_eq!(held("during:call(AUTH)", &redis()).unwrap(), "K\r\n+OK\r\n");
+    let head = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n";
+    let pieces = [(Caller, "GET / HTTP/1.1\r\n\r\n"), (Callee, head), (Callee, "1234")];
+    assert_eq!(held("during:call", &pieces.map(|(side, text)| (side, text.into())).into()).unwrap(), "34");
+    assert_eq!(held("during:call", &vec![(Caller, "?".into()), (Callee, "yes".into())]).unwrap(), "es");
+}

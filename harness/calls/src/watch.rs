@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::counts::{CallCount, Counts, Ends};
 use crate::gate::{Fate, Gate};
-use crate::point::{CallPoint, Prelude};
+use crate::point::{CallPoint, Prelude, Stage};
 
 /// The call that a step waits for.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -107,9 +107,9 @@ impl Watch {
 }
 
 /// A trap that wants a call.
-pub(crate) enum Wanted {
-    Request(u64),
-    Answer(u64),
+pub(crate) struct Wanted {
+    pub(crate) step: u64,
+    pub(crate) stage: Stage,
 }
 
 impl State {
@@ -153,11 +153,7 @@ impl State {
             }
             armed.matches = armed.matches.saturating_add(1);
             if armed.matches >= point.occurrence {
-                wanted.get_or_insert(if point.is_after {
-                    Wanted::Answer(*step)
-                } else {
-                    Wanted::Request(*step)
-                });
+                wanted.get_or_insert(Wanted { step: *step, stage: point.stage });
             }
         }
         wanted

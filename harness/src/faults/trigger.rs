@@ -88,7 +88,7 @@ impl std::str::FromStr for Trigger {
             None if text == "transfer" => transfer(None),
             Some(("transfer", size)) => transfer(Some(size)),
             Some(("log", wanted)) if !wanted.is_empty() => Ok(Trigger::Logged(wanted.to_owned())),
-            Some(("before" | "after", rest)) if rest.trim_start().starts_with("call") => {
+            Some(("before" | "after" | "during", rest)) if rest.trim_start().starts_with("call") => {
                 text.parse::<CallPoint>().map(Trigger::Call).map_err(|error| error.to_string())
             }
             Some(("before" | "after", _)) => text.parse().map(Trigger::File),

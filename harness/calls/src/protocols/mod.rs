@@ -83,6 +83,11 @@ impl Reader {
         ends.unwrap_or_default()
     }
 
+    /// Returns whether it can tell where an answer ends.
+    pub(crate) fn knows_protocol(&self) -> bool {
+        self.protocol.is_some()
+    }
+
     fn exchange(&self) -> String {
         match self.exchanges {
             number @ ..=NUMBERED_EXCHANGES => format!("exchange {number}"),

@@ -9,7 +9,7 @@ use calls::{Ends, Fate, Gate, Opening, Side, Tap, Verdict, Watch};
 
 use super::segment::{End, Segment};
 
-/// Beyond this, the connections are forgotten. Those that are still open are recognized again.
+/// Beyond this, connections are forgotten. Those that are still open are recognized again.
 const MAX_FLOWS: usize = 10_000;
 /// Further packets of a held connection are dropped, and TCP sends them again.
 const MAX_HELD_PACKETS: usize = 1000;
@@ -46,7 +46,7 @@ struct Held<P> {
 
 struct Flow<P> {
     caller: End,
-    /// `None` once a fault has ended it, so that a repeated request is no new call.
+    /// `None` once it has ended, so that a repeated request is no new call.
     tap: Option<Tap>,
     streams: [Stream; 2],
     held: Option<Held<P>>,
@@ -90,7 +90,7 @@ impl<P> Flows<P> {
         flow.show(side, &segment, frame);
         let Some(held) = &mut flow.held else {
             if segment.resets() || flow.streams.iter().all(|stream| stream.is_closed) {
-                self.all.remove(&key);
+                flow.tap = None;
             }
             return false;
         };
@@ -117,10 +117,18 @@ impl<P> Flows<P> {
         let side = if segment.sender == caller { Side::Caller } else { Side::Callee };
         let Some(ends) = ends(side) else { return };
         if self.all.len() >= MAX_FLOWS {
-            self.all.retain(|key, _| self.holding.contains(key));
+            self.forget();
         }
         let tap = Some(Tap::new(&self.watch, ends, opening));
         self.all.insert(segment.connection(), Flow { caller, tap, streams: Default::default(), held: None });
+    }
+
+    /// Frees at least half of the places, those of ended connections first.
+    fn forget(&mut self) {
+        self.all.retain(|_, flow| flow.tap.is_some());
+        if self.all.len() > MAX_FLOWS / 2 {
+            self.all.retain(|key, _| self.holding.contains(key));
+        }
     }
 
     /// Returns whether packets can become due although none arrives.

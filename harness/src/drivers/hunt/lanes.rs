@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// For each of `--jobs`: the runs with long outages at once on any machine and on one with idle time, and all runs.
-const WAITING_PER_JOB: usize = 2;
+const WAITING_PER_JOB: usize = 1;
 const WAITING_PER_JOB_IF_CALM: usize = 3;
 pub(super) const RUNS_PER_JOB: usize = 5;
 /// In seconds. A run that lasts this much longer than its load waits for a recovery or for missing data.
@@ -69,7 +69,10 @@ impl Lanes {
             return Vec::new();
         }
         let with = |pace| self.running.values().filter(move |lane| lane.pace == pace);
-        let is_loading = |lane: &&Lane| room.now < lane.began + room.start_seconds + lane.load + USUAL_END;
+        // On a full machine, a run that is late may only be starved.
+        let is_loading = |lane: &&Lane| {
+            !room.is_calm || room.now < lane.began + room.start_seconds + lane.load + USUAL_END
+        };
         let has_busy_lane = with(Pace::Busy).filter(is_loading).count() < room.jobs;
         // A start is the busiest part of such a run.
         let is_starting = with(Pace::Waiting).any(|lane| room.now < lane.began + room.start_seconds);
@@ -89,17 +92,18 @@ mod tests {
 
     #[test]
     fn outages_start_one_at_a_time_beside_the_jobs_and_a_run_that_waits_frees_its_job() {
-        let at = |now| Room { now, start_seconds: 2.0, jobs: 2, has_extra: true, is_calm: false };
+        let at = |now| Room { now, start_seconds: 2.0, jobs: 2, has_extra: true, is_calm: true };
         let mut lanes = Lanes::default();
-        lanes.begin(1, Pace::Busy, 0.0, 10.0);
+        lanes.begin(1, Pace::Busy, 0.0, 12.0);
         lanes.begin(2, Pace::Busy, 0.0, 60.0);
-        for seed in 3..7 {
+        for seed in 3..9 {
             let now = 2.0 * seed as f64;
             assert_eq!(lanes.open(at(now)), [Pace::Waiting]);
             lanes.begin(seed, Pace::Waiting, now, 60.0);
             assert_eq!(lanes.open(at(now + 1.0)), []);
         }
         assert_eq!(lanes.open(at(20.0)), [Pace::Busy]);
+        assert_eq!(lanes.open(Room { is_calm: false, ..at(20.0) }), []);
         assert_eq!(lanes.open(Room { has_extra: false, ..at(20.0) }), []);
     }
 }

@@ -111,6 +111,11 @@ impl Menu {
         Ok(menu)
     }
 
+    /// The files of a dependency are not under test.
+    pub(super) fn tests_files(&self) -> bool {
+        !self.aims_at_own_code || self.roles.iter().any(|role| role.is_own && role.has_data)
+    }
+
     pub(super) fn has_parts(&self) -> bool {
         has_parts(self.plan())
     }

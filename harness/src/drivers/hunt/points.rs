@@ -109,10 +109,7 @@ fn cost(seen: &Sighting) -> f64 {
 
 fn has_points(drawer: &Drawer<'_>) -> bool {
     let is_free = ["when", "at_elections", "time_limit"].iter().all(|flag| drawer.is_free(flag));
-    let menu = drawer.menu;
-    // The files of a dependency are not under test.
-    let has_own_files = !menu.aims_at_own_code || menu.roles.iter().any(|role| role.is_own && role.has_data);
-    is_free && has_own_files && !drawer.base.repeats_exactly()
+    is_free && drawer.menu.tests_files() && !drawer.base.repeats_exactly()
 }
 
 /// Returns the run, if it is possible here.

@@ -210,7 +210,7 @@ impl Search for Searcher<'_, '_> {
             .as_ref()
             .filter(|ended| !ended.is_cut_off)
             .map(|ended| &ended.sample)
-            .filter(|_| drawn.is_promised);
+            .filter(|_| drawn.is_promised && self.hunter.menu.tests_files());
         self.hunter.points.note(&drawn.scenario, sample, &mut self.hunter.hunt);
         match ended {
             Some(ended) => {

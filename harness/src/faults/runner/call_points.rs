@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use calls::{CallPoint, Caught, Ends, Fate, Order, Prelude, Report, Trap, Watch};
+use calls::{CallPoint, Caught, Ends, Fate, Order, Prelude, Report, Stage, Trap, Watch};
 use network::client_number;
 use results::internal::{CaughtCall, NETWORK_CALL};
 use results::nemesis::events::{Action, EventOutcome, FaultEvent};
@@ -201,7 +201,13 @@ impl FaultRunner {
             self.order(Order::Resolve(step.id, fate)).await;
         }
         if let (Some(point), Injection::Installed(Json::Object(evidence))) = (step.call_point(), injection) {
-            let call = CaughtCall { caller, callee, name: caught.call, was_answered: point.is_after };
+            let call = CaughtCall {
+                caller,
+                callee,
+                name: caught.call,
+                was_answered: point.stage != Stage::Before,
+                was_partly_delivered: point.stage == Stage::During,
+            };
             evidence.insert(POINT.to_owned(), json!(point));
             evidence.insert(NETWORK_CALL.to_owned(), json!(call));
         }

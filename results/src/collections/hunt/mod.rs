@@ -14,6 +14,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::collections::suite::{KnownIssue, Shard};
+use crate::judgement::known::NO_FAULTS;
 use crate::judgement::known::wanted::as_toml;
 use crate::judgement::tested::Operations;
 use crate::record::exit_code;
@@ -441,7 +442,8 @@ impl Hunt {
         let is_cut_off = |name: &String| self.cut_off_runs.iter().any(|run| run.workload == *name);
         let workloads =
             self.workloads.iter().filter(|name| !self.cells.contains_key(*name) && !is_cut_off(name));
-        let varieties = self.varieties.iter().filter(|name| self.total(name).runs == 0);
+        // Every run begins without faults.
+        let varieties = self.varieties.iter().filter(|name| *name != NO_FAULTS && self.total(name).runs == 0);
         let assertions = self.assertions.iter().filter(|(_, is_reached)| !**is_reached);
         let points = |is_tried: bool| {
             let all = self.points.iter().chain(&self.call_points);

@@ -20,6 +20,8 @@ pub struct CaughtCall {
     pub name: String,
     /// Whether its answer was held, and not its request.
     pub was_answered: bool,
+    /// Whether only the last bytes of that answer were held.
+    pub was_partly_delivered: bool,
 }
 
 impl CaughtCall {
@@ -33,6 +35,9 @@ impl fmt::Display for CaughtCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let CaughtCall { caller, callee, name, .. } = self;
         match self.was_answered {
+            true if self.was_partly_delivered => {
+                write!(f, "before {caller} got the end of the answer to `{name}` from {callee}")
+            }
             true => write!(f, "before {caller} got the answer to `{name}` from {callee}"),
             false => write!(f, "before {callee} got `{name}` from {caller}"),
         }

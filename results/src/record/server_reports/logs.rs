@@ -39,7 +39,7 @@ const ANYWHERE: [&str; 9] = [
     ": runtime error: ",
 ];
 /// Servers often leave these uncaught in the thread of one connection, and faults cause them.
-const CAUSED_BY_FAULTS: [&str; 15] = [
+const CAUSED_BY_FAULTS: [&str; 16] = [
     // Each of its members is a report of its own.
     "ExceptionGroup",
     // A kill has cut the traceback off before its exception.
@@ -52,6 +52,8 @@ const CAUSED_BY_FAULTS: [&str; 15] = [
     "ConnectionAbortedError",
     "BrokenPipeError",
     "TimeoutError",
+    // With asyncio, every timeout and every shutdown begins as this.
+    "CancelledError",
     "OSError",
     "KeyboardInterrupt",
     "SystemExit",
@@ -452,7 +454,10 @@ mod tests {
         let log = "ERROR lost peer 2\nlevel=info msg=\"recovered from panic: none\"\nWARN checksum mismatch in 7\n\
                    Traceback (most recent call last):\n  File \"a.py\", line 1\nBrokenPipeError: [Errno 32]\n\
                    [b] Traceback (most recent call last):\n[b]   File \"a.py\"\n[b] -----\n[b] socket.timeout\n\
+                   Traceback (most recent call last):\n  File \"a.py\"\nasyncio.exceptions.CancelledError\n\
+                   Traceback (most recent call last):\n  File \"killed.py\", line 1\nserving\n\
                    panic: on purpose\n";
+        let log = &log.replace(PYTHON, &format!("Exception in thread 1:\n{PYTHON}"));
         let mut rules = LogRules::default();
         assert_eq!(fingerprints(log, &rules), ["panic: on purpose"]);
         (rules.errors, rules.ignore) = (vec!["checksum".to_owned()], vec!["on purpose".to_owned()]);

@@ -1,6 +1,6 @@
 //! The trials at network calls. Every point gets about the same time, as in Filibuster (Meiklejohn et al., 2021).
 
-use calls::{CallPoint, Prelude};
+use calls::{CallPoint, Prelude, Stage};
 use network::CLIENTS;
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -68,14 +68,13 @@ pub(super) fn lay_out(
     action: Action,
     reach: Reach,
 ) {
-    let mut open = points.of_workload(layout.workload());
-    if open.is_empty()
-        && reach == Reach::Frequent
-        && layout.round < 2 * layout.drawer.menu.workloads.len() as u64
-    {
+    if reach == Reach::Frequent && !points.has_watched(layout.workload()) {
         return at_any_call(layout, parts, action);
     }
+    let mut open = points.of_workload(layout.workload());
     open.retain(|seen| seen.is_rare() == (reach == Reach::Rare));
+    // To a kill, a part of an answer is the same as none.
+    open.retain(|seen| seen.point.stage != Stage::During || matches!(action, Action::Cut | Action::Hold));
     let is_for_leaks = action == Action::Cut && reach == Reach::Frequent && layout.round % 3 == 2;
     let in_a_row = if is_for_leaks { LEAK_TRIALS } else { 1 };
     if is_for_leaks {
@@ -111,7 +110,7 @@ fn at_any_call(layout: &mut Layout<'_>, parts: &[Part], action: Action) {
             let callees = Vec::from_iter(parts.iter().filter(|part| part.name != *caller && !part.is_own));
             let callee = callees.choose(&mut layout.random).filter(|_| action == Action::KillCallee);
             let point = CallPoint {
-                is_after: layout.random.random(),
+                stage: if layout.random.random() { Stage::Before } else { Stage::After },
                 caller: (*caller).to_owned(),
                 callee: callee.map(|part| part.name.clone()).unwrap_or_default(),
                 occurrence: layout.random.random_range(1..=MAX_OCCURRENCE),
@@ -140,7 +139,8 @@ fn step_at(
     let menu = layout.drawer.menu;
     let timeout_ms = layout.scenario.args.op_timeout.as_millis() as u64;
     let held_ms = timeout_ms + PAST_TIMEOUT[layout.round as usize % PAST_TIMEOUT.len()];
-    let is_orderly = layout.random.random();
+    // A client that only serves a test may take half an answer as a whole one, and the server would get the blame.
+    let is_orderly = layout.random.random() && (point.stage != Stage::During || menu.aims_at_own_code);
     let part = |name: &str| parts.iter().find(|part| part.name == name);
     let caller = part(&point.caller);
     let serving = parts.iter().find(|part| part.nodes.contains(&layout.plan.nodes[0]));

@@ -28,6 +28,8 @@ const TAIL: u64 = 500;
 /// A busy run has a load of this many starts, and of at least this many seconds.
 const LOAD_PER_START: f64 = 5.0;
 const MIN_LOAD: f64 = 10.0;
+/// Once each theme has had a run, its runs are this many times as long, so that slow damage can add up.
+const LATER_LOADS: f64 = 2.0;
 /// In seconds: the most load of a run that mostly waits. It has room for three outages in a row.
 const WAITING_LOAD: f64 = 60.0;
 const MAX_STEPS: usize = 500;
@@ -59,8 +61,10 @@ impl<'a> Layout<'a> {
     pub(super) fn new(seed: u64, round: u64, pace: Pace, drawer: &'a Drawer<'a>, spent: &'a Spent) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(STREAM);
+        let first_load = (LOAD_PER_START * drawer.measured.start_seconds).max(MIN_LOAD);
         let seconds = match pace {
-            Pace::Busy => (LOAD_PER_START * drawer.measured.start_seconds).max(MIN_LOAD).min(drawer.longest),
+            Pace::Busy if round == 0 => first_load.min(drawer.longest),
+            Pace::Busy => (LATER_LOADS * first_load).min(drawer.longest),
             Pace::Waiting => WAITING_LOAD,
         };
         let mut layout = Layout {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use calls::{CallPoint, Prelude};
+use calls::{CallPoint, Prelude, Stage};
 use network::CLIENTS;
 use results::internal::Hunt;
 
@@ -81,11 +81,18 @@ impl CallPoints {
         self.0.get_mut(workload).into_iter().flat_map(BTreeMap::values_mut).collect()
     }
 
+    pub(super) fn has_watched(&self, workload: &str) -> bool {
+        self.0.contains_key(workload)
+    }
+
     pub(super) fn is_called(&self, role: &str) -> bool {
         self.0.values().flat_map(BTreeMap::values).any(|seen| seen.point.callee == role)
     }
 
     pub(super) fn note(&mut self, plan: &Plan, workload: &str, sample: Option<&Sample>, hunt: &mut Hunt) {
+        if !plan.schedule.watches_calls() {
+            return;
+        }
         let known = self.0.entry(workload.to_owned()).or_default();
         if let Some(sample) = sample {
             for total in totals(plan, sample) {
@@ -150,8 +157,8 @@ fn note_calls(known: &mut BTreeMap<String, Seen>, total: &Total, seconds: f64, h
         preludes.push(if total.follows_restart && !is_known { Prelude::Restart } else { Prelude::Reconnect });
     }
     for prelude in preludes {
-        for is_after in [true, false] {
-            let point = CallPoint { is_after, ..with(prelude) };
+        for stage in Stage::ALL.into_iter().filter(|it| *it != Stage::During || prelude == Prelude::None) {
+            let point = CallPoint { stage, ..with(prelude) };
             let name = name(&point);
             if hunt.call_points.len() >= MAX_POINTS && !hunt.call_points.contains_key(&name) {
                 continue;

@@ -30,7 +30,8 @@ fn with_plan(hunt_table: &str, flags: &str, test: impl FnOnce(&mut OwnCode, &Dra
             {"caller": "worker-2", "callee": "broker-1", "call": "AUTH", "calls": 3, "connections": 3}]"#,
     )
     .unwrap();
-    plan.note(&drawer.calm(0), Some(&sample), &mut Hunt::default());
+    let first = plan.first(0, &drawer).unwrap();
+    plan.note(&first, Some(&sample), &mut Hunt::default());
     test(&mut plan, &drawer);
 }
 
