@@ -34,7 +34,7 @@ pub enum Stage {
     Before,
     /// The callee has answered.
     After,
-    /// The caller lacks only the last bytes of the answer.
+    /// The caller has only the beginning of the answer.
     During,
 }
 

@@ -8,9 +8,6 @@ use crate::point::Stage;
 use crate::protocols::{Call, Opening, Reader};
 use crate::watch::{Caught, Wanted, Watch};
 
-/// The most bytes that `during:` holds. They reach past the end marks of PostgreSQL and of chunked HTTP.
-const LAST_BYTES: usize = 8;
-
 /// The end that has sent some bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -128,7 +125,7 @@ impl Tap {
         let mut from = earlier.last().copied().unwrap_or(0);
         if awaited.stage == Stage::During {
             let end = if self.reader.knows_protocol() { *ends.get(earlier.len())? } else { bytes.len() };
-            from = end - (end - from).div_ceil(2).min(LAST_BYTES);
+            from = end - (end - from).div_ceil(2).min(self.reader.longest_tail());
         }
         let Awaited { step, call, .. } =
             self.awaited.take_if(|it| it.answers_ahead == 0 && from < bytes.len())?;

@@ -152,6 +152,11 @@ impl Http {
 }
 
 impl Protocol for Http {
+    /// A client notices half a head, but may accept a body without its last byte.
+    fn longest_tail(&self) -> usize {
+        1 + "\r\n0\r\n\r\n".len()
+    }
+
     fn requests(&mut self, bytes: &[u8]) -> Option<Vec<Call>> {
         let mut input = Input::new(bytes);
         let mut calls = Vec::new();

@@ -37,12 +37,17 @@ pub(crate) struct Call {
     pub(crate) answers_ahead: usize,
 }
 
-/// Both methods return `None` for bytes that are not of this protocol.
+/// `None` stands for bytes that are not of this protocol.
 trait Protocol: Send {
     fn requests(&mut self, bytes: &[u8]) -> Option<Vec<Call>>;
 
     /// Returns the offsets at which answers end.
     fn answers(&mut self, bytes: &[u8]) -> Option<Vec<usize>>;
+
+    /// Returns the most bytes that `during:` takes from an answer.
+    fn longest_tail(&self) -> usize {
+        usize::MAX
+    }
 }
 
 /// Reads one connection. Without a known protocol, a call is all that the caller sends between two answers.
@@ -86,6 +91,10 @@ impl Reader {
     /// Returns whether it can tell where an answer ends.
     pub(crate) fn knows_protocol(&self) -> bool {
         self.protocol.is_some()
+    }
+
+    pub(crate) fn longest_tail(&self) -> usize {
+        self.protocol.as_ref().map_or(usize::MAX, |protocol| protocol.longest_tail())
     }
 
     fn exchange(&self) -> String {

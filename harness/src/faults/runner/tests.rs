@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use machines::nodes::links::{LinkCheck, LinkConditions};
-use machines::nodes::{Limits, LocalNode, Node, NodeError};
+use machines::nodes::{Answer, Limits, LocalNode, Node, NodeError};
 
 use super::*;
 use crate::faults::fake::{FakeTarget, cluster_of, done};

@@ -1,8 +1,9 @@
 //! Faults at the calls between containers.
 
 use super::engine::Engine;
-use crate::services::calls::{LOAD, ORDERS, REQUESTS};
+use crate::services::calls::{ORDERS, REQUESTS};
 
+const LOAD: &str = "-w set -t 1s --fault-interval 300ms -r 20 -c 1 --min-operations 80";
 const PROJECT: &str = "
 services:
   db: { image: 'redis:7' }

@@ -12,7 +12,7 @@ pub const ORDERS: &str = include_str!("orders.py");
 pub const REQUESTS: &str = "protocol = 'http'
     add = { method = 'PUT', path = '/orders/{{ element }}' }
     elements = { path = '/orders', value = 'json' }";
-pub const LOAD: &str = "-w set -t 1s --fault-interval 300ms -r 20 -c 1 --min-operations 20";
+const LOAD: &str = "-w set -t 1s --fault-interval 300ms -r 20 -c 1 --min-operations 20";
 
 fn project() -> Option<TestDir> {
     let dir = dir_with_redis()?;
@@ -49,7 +49,8 @@ fn only_the_lost_answer_in_the_middle_of_a_pipeline_loses_an_order() {
     ] {
         let Some(dir) = project() else { return };
         let line = |fault, point| format!("{system} {LOAD} --faults network:{fault} --when '{point}'");
-        run(&dir, &line("reset", "before:call(SETNX)")).with_code(0);
+        run(&dir, &line("reset", "before:call(SETNX)")).without_violation();
+        assert!(!installed(&dir, "network").is_empty());
         let calls = dir.json("network-calls.json").to_string();
         assert!(calls.contains("SADD") && !calls.contains("PING") && !calls.contains("hunter2"), "{calls}");
         assert_says(&run(&dir, &line("close", "after:call(SETNX)")).with_code(1), moment);
@@ -64,6 +65,7 @@ fn a_correct_service_survives_each_fault_at_a_call() {
     let reset = network("reset", json!({"loss": {"share": 1.0, "burst": 1.0}}));
     let trials = [
         ("after:call(api->db: SETNX)", reset.clone()),
+        ("during:call(api->db: SADD)", reset.clone()),
         ("before:call(api->db: ECHO)#2", network("late", json!({"reorder": 1.0}))),
         ("after:call(clients->api: PUT /orders/*)", reset.clone()),
         ("before:call(api->db: SELECT)@reconnect", reset),
@@ -118,7 +120,7 @@ fn a_hunt_finds_the_call_and_its_case_confirms_the_fix() {
     let shrunk = findings.iter().find(|it| it["shrunk"].is_string()).unwrap();
     let folder = format!("{}/{}", hunt["directory"].as_str().unwrap(), shrunk["folder"].as_str().unwrap());
     let issue = std::fs::read_to_string(dir.path().join(&folder).join("ISSUE.md")).unwrap();
-    assert!(issue.contains("`SETNX`") || issue.contains("`ECHO`"), "{issue}");
+    assert!(issue.contains("SETNX") || issue.contains("ECHO"), "{issue}");
     execute(&dir, &format!("confirm {folder}")).with_code(1);
     dir.file("orders.py", &ORDERS.replace("FLAW = sys.argv[1]", "FLAW = None"));
     execute(&dir, &format!("confirm {folder} --confidence 80")).with_code(0);

@@ -20,7 +20,7 @@ pub struct CaughtCall {
     pub name: String,
     /// Whether its answer was held, and not its request.
     pub was_answered: bool,
-    /// Whether only the last bytes of that answer were held.
+    /// Whether only the end of that answer was held.
     pub was_partly_delivered: bool,
 }
 
