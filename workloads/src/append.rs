@@ -18,6 +18,7 @@ use crate::client::Op;
 use crate::common::{no_option, number};
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
 use crate::isolation::Isolation;
+use crate::needs::Needs;
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// The final phase reads this many of the most recent keys, or twice the active ones if those are more.
@@ -68,6 +69,10 @@ impl Workload for Append {
 
     fn requires(&self) -> &'static [Capability] {
         &[Capability::Transactions]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::TRANSACTIONS
     }
 
     fn settings(&self) -> &'static [Setting] {

@@ -17,6 +17,7 @@ use crate::client::Op;
 use crate::common::{SETTLE, after, no_option, number, read_at_each_node, settle_time, switch};
 use crate::generator::{Generator, GeneratorExt, from_fn, ops};
 use crate::isolation::{self, Isolation};
+use crate::needs::Needs;
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 const ACCOUNTS: i64 = 8;
@@ -69,6 +70,10 @@ impl Workload for Bank {
 
     fn requires(&self) -> &'static [Capability] {
         &[Capability::Accounts]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { setting: "accounts", ..Needs::TRANSACTIONS }
     }
 
     fn settings(&self) -> &'static [Setting] {

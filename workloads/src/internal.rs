@@ -10,6 +10,7 @@ use crate::workload::Workload;
 pub use crate::document::{Field, FileError, Location, Parsed, Text, plain};
 pub use crate::file::field::MAX_MIB;
 pub use crate::jobs::{FIRST_FINAL_JOB, job_duration};
+pub use crate::needs::Needs;
 pub use crate::outcome::{ErrorCause, OpError, Outcome};
 pub use crate::perform::Perform;
 pub use crate::refusal::{LOCK_LOST, STALE_TOKEN};

@@ -16,6 +16,7 @@ use checkers::{Checker, StatsChecker};
 use crate::adapted::Adapted;
 use crate::common::{FINAL_READ_TRIES, no_option, number, switch};
 use crate::generator::{Generator, GeneratorExt, each_thread};
+use crate::needs::Needs;
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 use generator::{FinalPolls, Load, SharedLogs};
 
@@ -59,6 +60,10 @@ impl Workload for Kafka {
 
     fn requires(&self) -> &'static [Capability] {
         if self.checks_offsets { &[Capability::Logs, Capability::Registers] } else { &[Capability::Logs] }
+    }
+
+    fn needs(&self) -> Needs {
+        Needs { keys: 2, ..Needs::TRANSACTIONS }
     }
 
     fn settings(&self) -> &'static [Setting] {

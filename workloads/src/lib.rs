@@ -73,6 +73,7 @@ mod long_fork;
 pub mod memory_kv;
 mod monotonic;
 pub mod nearest;
+mod needs;
 pub mod noop;
 mod operation;
 mod outcome;

@@ -11,6 +11,7 @@ use rand::Rng;
 use crate::common::{no_option, number};
 use crate::generator::{Generator, from_fn};
 use crate::isolation::{self, Isolation};
+use crate::needs::Needs;
 use crate::rw_register::{self, Keys, read, txn, write};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
@@ -46,6 +47,10 @@ impl Workload for LongFork {
 
     fn requires(&self) -> &'static [Capability] {
         &[Capability::RegisterTransactions]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::TRANSACTIONS
     }
 
     fn settings(&self) -> &'static [Setting] {

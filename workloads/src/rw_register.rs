@@ -17,6 +17,7 @@ use crate::client::Op;
 use crate::common::{FINAL_READ_TRIES, no_option, number};
 use crate::generator::{Generator, GeneratorExt, each_thread, from_fn, from_fn_while};
 use crate::isolation::{self, Isolation};
+use crate::needs::Needs;
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// The most groups of keys that the final phase reads at each node.
@@ -120,6 +121,10 @@ impl Workload for RwRegister {
 
     fn requires(&self) -> &'static [Capability] {
         &[Capability::RegisterTransactions]
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::TRANSACTIONS
     }
 
     fn settings(&self) -> &'static [Setting] {

@@ -5,6 +5,7 @@ use checkers::Checker;
 pub use crate::capability::Capability;
 use crate::capability::operations_of;
 use crate::generator::{Generator, Thread};
+use crate::needs::Needs;
 use crate::operation::Operation;
 
 /// The properties of a run that a workload adapts to.
@@ -164,6 +165,12 @@ pub trait Workload: Send + Sync {
     /// node.
     fn takes_turns(&self) -> bool {
         false
+    }
+
+    /// Returns how many keys and operations its anomalies need.
+    #[doc(hidden)]
+    fn needs(&self) -> Needs {
+        Needs::ONE_OBJECT
     }
 
     /// Returns a warning for each setting that has had no effect in the load, given what the clients answered.

@@ -12,6 +12,7 @@ use crate::client::Op;
 use crate::common::{no_option, switch};
 use crate::generator::{Generator, from_fn};
 use crate::isolation::{self, Isolation};
+use crate::needs::Needs;
 use crate::rw_register::{self, Keys, read, txn, write};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
@@ -33,6 +34,10 @@ impl Workload for WriteSkew {
 
     fn requires(&self) -> &'static [Capability] {
         if self.predicates { &[Capability::ConditionalInserts] } else { &[Capability::RegisterTransactions] }
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::TRANSACTIONS
     }
 
     fn settings(&self) -> &'static [Setting] {
