@@ -64,14 +64,11 @@ const WORKLOAD_OPTIONS: [(&str, &[&str]); 7] = [
     ("keep-one-in", &["5", "20"]),
 ];
 
-/// The first of these values of `keys` suit a run with few operations.
-const FEW_KEYS: usize = 2;
-
 /// How many keys a run may have.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Keys {
     Any,
-    Few,
+    Exactly(u32),
 }
 
 /// A run to perform.
@@ -370,8 +367,13 @@ impl Drawer<'_> {
             .map(|(name, values)| (*name, values.to_vec()));
         let free = own.chain(shared).filter(|(name, _)| self.is_free_option(name, plan));
         free.filter_map(|(name, values): (&str, Vec<&str>)| {
-            let choices = if name == "keys" && keys == Keys::Few { FEW_KEYS } else { values.len() + 1 };
-            Some(format!("{name}={}", values.get(random.random_range(0..choices))?))
+            if let Keys::Exactly(count) = keys
+                && name == plan.workload.needs().setting
+                && is_of_workload(name)
+            {
+                return Some(format!("{name}={count}"));
+            }
+            Some(format!("{name}={}", values.get(random.random_range(0..values.len() + 1))?))
         })
         .collect()
     }

@@ -15,7 +15,7 @@ use crate::faults::FaultClass;
 /// The random stream of the flags.
 const STREAM: u64 = 201;
 /// The range of failover times of a system in which none was measured, in seconds.
-const UNKNOWN_FAILOVERS: (f64, f64) = (0.1, 1.0);
+const UNKNOWN_FAILOVERS: (f64, f64) = (0.2, 1.0);
 const MIN_FAILOVER: f64 = 0.05;
 /// The share of the runs that get the usual number of nodes without a draw. More nodes cost more events.
 const USUAL_SIZE: f64 = 0.45;
@@ -23,6 +23,12 @@ const USUAL_SIZE: f64 = 0.45;
 const SHORT_TIMEOUT: f64 = 1.0;
 /// One run in this many also has planned changes, if the target has any.
 const CHANGES_ONE_IN: u32 = 3;
+/// A wide run has this many times the keys, so that they lie on many shards and damage is not overwritten.
+const WIDE: u32 = 3;
+const WIDE_ONE_IN: u32 = 8;
+/// A dense run has this many times the operations in the same time, which fills batches and windows.
+const DENSE: f64 = 3.0;
+const DENSE_ONE_IN: u32 = 16;
 
 /// Places the shuffles among the other runs, of which the first are `classics`. Returns how many others precede the
 /// run with this number, and whether that run is a shuffle.
@@ -69,7 +75,8 @@ impl Drawer<'_> {
         if self.is_free("nodes") {
             args.nodes = self.cluster_size(change.as_ref(), random);
         }
-        args.opt.extend(self.options(plan, Keys::Few, random));
+        let keys = draw_keys(plan, random);
+        args.opt.extend(self.options(plan, keys, random));
         self.size_shuffle(args, plan, failover, random);
         let classes = [FaultClass::Shuffle.name()].into_iter().chain(change.iter().map(Choice::name));
         let drawn = Drawn { scenario, classes: classes.map(str::to_owned).collect(), is_promised: true };
@@ -90,15 +97,17 @@ impl Drawer<'_> {
     /// Draws the length and the load. Many requests would hide each other's loss, and cost the time of the moves.
     fn size_shuffle(&self, args: &mut RunArgs, plan: &Plan, failover: f64, random: &mut ChaCha8Rng) {
         let tuning = &self.menu.settings.tuning;
+        let density = if random.random_ratio(1, DENSE_ONE_IN) { DENSE } else { 1.0 };
         let per_failover = log_uniform(random, 1.5, 18.0);
         if self.is_free("time_limit") {
-            let failovers = (log_uniform(random, 40.0, 120.0) / per_failover).clamp(8.0, 40.0);
+            let operations = f64::from(plan.workload.needs().operations) * log_uniform(random, 1.0, 3.0);
+            let failovers = (operations / per_failover).clamp(8.0, 40.0);
             args.time_limit = time((failover * failovers).min(self.longest));
         }
         if self.is_free("rate") {
             // In real time, a request costs nothing, and the load of the failovers is all that there is time for.
             let least = tuning.rates.as_ref().map_or(0, |rates| *rates.start());
-            args.rate = round(per_failover / failover).max(least.into());
+            args.rate = round(density * per_failover / failover).max(least.into());
         }
         let patience = log_uniform(random, 4.0, 10.0);
         if self.is_free("op_timeout") {
@@ -108,7 +117,7 @@ impl Drawer<'_> {
         if self.is_free("concurrency") {
             // Some are always free, while the others wait at a node that cannot answer.
             let nodes = args.nodes.unwrap_or(plan.nodes.len());
-            let waiting = per_failover * patience * random.random_range(0.3..1.0);
+            let waiting = density * per_failover * patience * random.random_range(0.3..1.0);
             let per_node = (waiting / nodes as f64).clamp(1.0, 8.0).ceil() as usize;
             args.concurrency = Concurrency::Clients((nodes * per_node) as u32);
         }
@@ -139,6 +148,12 @@ impl Drawer<'_> {
         let change = *classes.choose(random)?.choose(random)?;
         random.random_ratio(1, CHANGES_ONE_IN).then(|| change.clone())
     }
+}
+
+fn draw_keys(plan: &Plan, random: &mut ChaCha8Rng) -> Keys {
+    let needed = plan.workload.needs().keys;
+    let width = if random.random_ratio(1, WIDE_ONE_IN) { WIDE } else { 1 };
+    Keys::Exactly(width * random.random_range(needed..=2 * needed))
 }
 
 fn entry(deeds: &[Deed], failover: f64) -> String {
