@@ -105,6 +105,51 @@ fn a_written_move_happens_at_its_step_and_one_without_a_step_has_no_effect() {
     assert!(said.contains("made no move"), "{said}");
 }
 
+/// Returns the flags for the program whose nodes call each other.
+fn calls(dir: &TestDir) -> String {
+    let root = env!("CARGO_MANIFEST_DIR");
+    let helper = format!("PYTHONPATH={root}/../targets/helpers/simulated/python");
+    let command = json!(["env", helper, "python3", "-B", format!("{root}/tests/cli/shuffles/calls.py")]);
+    let workload =
+        "workloads = ['ids']\nworkload.ids = { check = 'unique-ids', load = [{ f = 'generate' }] }";
+    let target = dir.file("calls.toml", &format!("{workload}\n[simulation]\ncommand = {command}"));
+    format!("{target} -n 2 -c 4 -r 30 -t 1s")
+}
+
+#[test]
+fn a_single_message_waits_with_its_retries_while_others_of_its_type_pass() {
+    let dir = TestDir::new();
+    for (node, step, peer, only) in
+        [("n1", "request: send call", "n2", "call"), ("n2", "call: send reply", "n1", "reply")]
+    {
+        let stall = json!({
+            "when": node, "step": step, "nth": 2, "does": "reorder", "nodes": [node], "peers": [peer],
+            "only": only, "single": true, "for_us": 500_000,
+        });
+        let file = written(&dir, &["reorder"], &[stall]);
+        let _ = finish(dir.run(&format!("{} --seed 1 --schedule {file}", calls(&dir)))).with_code(0);
+        let journal = std::fs::read_to_string(dir.latest().join("messages.jsonl")).unwrap();
+        let entries = journal.lines().map(|line| serde_json::from_str::<Json>(line).unwrap());
+        let is_late = |it: &Json| it["arrived"].as_u64() > it["time"].as_u64().map(|sent| sent + 50_000_000);
+        let late = Vec::from_iter(entries.filter(is_late));
+        assert_eq!(late.len(), 3, "{late:#?}");
+        assert!(late.iter().all(|it| it["type"] == only && it["text"] == late[0]["text"]), "{late:#?}");
+    }
+}
+
+#[test]
+fn drawn_moves_outlast_the_timers_of_the_program() {
+    let dir = TestDir::new();
+    // No move that goes by the failover lasts more than 320 ms.
+    for (deed, seed, least_ms) in [("reorder", 2, 400), ("kill", 11, 1000)] {
+        let _ = finish(dir.run(&format!("{} -f shuffle:{deed}=40ms --seed {seed}", calls(&dir))))
+            .without_violation();
+        let made = moves(&dir.history());
+        let length = |it: &Json| it["text"].as_str()?.rsplit(' ').nth(1)?.parse::<u64>().ok();
+        assert!(made.iter().any(|it| length(it) > Some(least_ms)), "{made:#?}");
+    }
+}
+
 #[test]
 fn what_cannot_work_is_refused_with_a_remedy() {
     let dir = TestDir::new();

@@ -27,6 +27,8 @@ pub(crate) fn check(settings: &Shuffle) -> Result<(), String> {
             _ if made.nth == 0 => "needs an `nth` from 1",
             _ if made.nodes.is_empty() => "needs `nodes`",
             deed if deed.is_on_links() && made.peers.is_empty() => "needs `peers`",
+            deed if made.single && deed != Deed::Reorder => "takes no `single`; use `reorder`",
+            _ if made.single && made.only.is_none() => "needs `only` beside `single`",
             Deed::Repeat if made.only.is_none() || made.number.is_none() => "needs `only` and `number`",
             Deed::Repeat => continue,
             _ if made.for_us == 0 => "needs a `for_us` above 0",

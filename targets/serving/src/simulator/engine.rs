@@ -19,7 +19,7 @@ use super::journal::{Causes, Id};
 use super::links::Party;
 use super::model::{Notice, Simulated};
 use super::shuffle::{Cause, Deed, Name, Shuffler};
-use super::stream::Stream;
+use super::stream::{Digest, Stream};
 use crate::core::{Envelope, Input, Outputs, Token};
 use crate::describe::split_type;
 use crate::failpoints::{Failpoint, FailpointCommand, Failpoints};
@@ -142,10 +142,10 @@ impl From<Stop> for Exit {
     }
 }
 
-fn size(message: &impl Encodable) -> usize {
+fn encoded(message: &impl Encodable) -> Vec<u8> {
     let mut bytes = Vec::new();
     message.put(&mut bytes);
-    bytes.len()
+    bytes
 }
 
 fn unless_crashed() -> Result<(), Exit> {
@@ -299,7 +299,7 @@ impl<C: Simulated> Engine<C> {
                 }
                 let (sender, receiver) = (&hosts[from].process, &hosts[server].process);
                 if sender.is_running() && receiver.is_running() && receiver.number == process {
-                    link.bytes += if counts_bytes { size(message) as u64 } else { 0 };
+                    link.bytes += if counts_bytes { encoded(message).len() as u64 } else { 0 };
                     let was_connected = std::mem::replace(&mut link.is_connected, true);
                     links.connections += u64::from(!was_connected);
                 }
@@ -536,13 +536,14 @@ impl<C: Simulated> Engine<C> {
             return journal.settle(entry, Err(PARTITION));
         }
         let link = links.link(from, to);
-        let [Some(at), duplicate] = link.send(*now, || size(&message)) else {
+        let [Some(at), duplicate] = link.send(*now, || encoded(&message).len()) else {
             return journal.settle(entry, Err(if link.is_cut { PARTITION } else { "loss" }));
         };
         let routed = shuffler.as_mut().map_or(Ok(at), |shuffler| {
             let copy = Event::Message { from, sender, message: message.clone(), entry, name };
             self.hands.remember((to, hosts[to].process.number, copy));
-            shuffler.route(from, to, name, at)
+            let stalled_until = shuffler.stall(from, to, name, &|| Digest::of(encoded(&message)));
+            shuffler.route(from, to, name, at.max(stalled_until))
         });
         let at = match routed {
             Ok(at) => at,

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::core::{Core, Now};
 use crate::describe::{split_type, variant};
@@ -69,6 +70,10 @@ pub trait Simulated: Core {
     fn leads(&self) -> bool {
         false
     }
+
+    /// Calls `visit` with the length and the deadline of each timer that is set.
+    #[doc(hidden)]
+    fn visit_timers(&self, _visit: &mut dyn FnMut(Duration, Duration)) {}
 
     /// Returns the facts that the core has established since the last call.
     fn take_facts(&mut self) -> Vec<Fact> {

@@ -56,6 +56,11 @@ pub enum Write {
     Commit,
 }
 
+struct Timer {
+    length: Duration,
+    due: Duration,
+}
+
 /// The [`Core`] of every stepped program.
 pub struct Node {
     run: Arc<Run>,
@@ -67,7 +72,7 @@ pub struct Node {
     event_count: usize,
     line: String,
     answer: String,
-    timers: BTreeMap<String, Duration>,
+    timers: BTreeMap<String, Timer>,
     batch: u64,
     persisted: u64,
     /// The responses, and the ids of the fsyncs, that wait until a batch is durable.
@@ -196,10 +201,9 @@ impl Node {
                 self.respond(*id, Reply::Redirect(reason("this node does not serve the request")))
             }
             Kind::Timer => {
-                _ = self.timers.insert(
-                    name.to_string(),
-                    self.now.monotonic.saturating_add(Duration::from_micros(*after)),
-                )
+                let length = Duration::from_micros(*after);
+                let due = self.now.monotonic.saturating_add(length);
+                self.timers.insert(name.to_string(), Timer { length, due });
             }
             Kind::Cancel => _ = self.timers.remove(&**name),
             Kind::Put => self.outputs.writes.push(Write::Put(name.to_string(), effect.value().to_owned())),
@@ -306,11 +310,15 @@ impl Core for Node {
         }
         // An earlier event can cancel a timer, so each gets a line of its own. A timer of no length waits for a tick.
         let now = self.now.monotonic;
-        let mut due: Vec<_> =
-            self.timers.iter().filter(|(_, at)| **at <= now).map(|(name, at)| (*at, name.clone())).collect();
+        let mut due: Vec<_> = self
+            .timers
+            .iter()
+            .filter(|(_, it)| it.due <= now)
+            .map(|(name, it)| (it.due, name.clone()))
+            .collect();
         while let Some(first) = (0..due.len()).min_by_key(|it| due[*it].0) {
             let (at, name) = due.remove(first);
-            if self.timers.get(&name) == Some(&at) {
+            if self.timers.get(&name).is_some_and(|timer| timer.due == at) {
                 self.timers.remove(&name);
                 self.add(format_args!(r#"{{"event":"timer","name":{}}}"#, Json::from(name)));
                 self.exchange();
@@ -331,7 +339,7 @@ impl Core for Node {
     }
 
     fn next_deadline(&self) -> Duration {
-        self.timers.values().min().copied().unwrap_or(Duration::MAX)
+        self.timers.values().map(|timer| timer.due).min().unwrap_or(Duration::MAX)
     }
 
     fn peers(&self) -> &Members {
@@ -454,6 +462,10 @@ impl Simulated for Node {
     fn observe(&self) -> Observation {
         let Status { leads, term, applied, .. } = self.status;
         Observation { role: leads.into(), term, last_term: term, last: applied, committed: applied }
+    }
+
+    fn visit_timers(&self, visit: &mut dyn FnMut(Duration, Duration)) {
+        self.timers.values().for_each(|timer| visit(timer.length, timer.due));
     }
 
     fn take_facts(&mut self) -> Vec<Fact> {

@@ -79,6 +79,10 @@ impl<C: Simulated> Engine<C> {
             return;
         };
         shuffler.observe(number, live.core.observe(), live.core.leads());
+        live.core.visit_timers(&mut |length, due| {
+            let due = live.started.saturating_add(due.as_micros() as u64);
+            shuffler.note_timer(number, length.as_micros() as u64, due);
+        });
         for write in &outputs.writes {
             let name = shuffler.name(&C::write_type(write));
             shuffler.note_effect(Effect::Writes(name));
@@ -89,6 +93,11 @@ impl<C: Simulated> Engine<C> {
         for envelope in outputs.send.iter().chain(released.map(|(_, envelope, _)| envelope)).chain(durable) {
             let name = shuffler.name(&live.core.message_type(&envelope.message));
             shuffler.note_effect(Effect::Sends(name));
+            let is_addressee =
+                |server: &Server<C>| server.live.as_ref().is_some_and(|it| it.id == envelope.to);
+            if let Some(to) = self.servers.iter().position(is_addressee).filter(|to| *to != number) {
+                shuffler.note_addressee(to, name);
+            }
         }
         if !outputs.send.is_empty() && outputs.writes.is_empty() && disk.last_batch > live.persisted {
             shuffler.note_effect(Effect::Hurries);

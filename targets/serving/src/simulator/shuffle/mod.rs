@@ -9,6 +9,7 @@
 //! | `settings` | **start here**: [`Shuffle`] and [`Move`], as a schedule stores them |
 //! | `steps`, `standing` | tells the kinds of step apart, and counts them |
 //! | `policy`, `patterns` | which steps get moves, and of which kinds |
+//! | `timers` | the timers of the servers, which give moves their lengths |
 //! | `usual` | the delays of all messages, fsyncs and requests |
 //! | `traffic` | the earlier messages that a move can repeat |
 
@@ -17,6 +18,7 @@ mod policy;
 mod settings;
 mod standing;
 mod steps;
+mod timers;
 mod traffic;
 mod usual;
 
@@ -27,6 +29,7 @@ pub use settings::{Deed, Move, Seat, Shuffle, Way};
 use standing::Standings;
 use steps::Steps;
 pub use steps::{Cause, Effect, Name};
+use timers::Timers;
 pub use traffic::REMEMBERED;
 use traffic::Traffic;
 use usual::Usual;
@@ -68,6 +71,8 @@ struct Active {
     made: Move,
     only: Option<Name>,
     until: Micros,
+    /// The hash of the message that a [single](Move::single) move has caught.
+    caught: Option<u64>,
 }
 
 /// The state of one shuffle. Its owner carries the messages, and asks it what to do with each.
@@ -77,6 +82,11 @@ pub struct Shuffler {
     steps: Steps,
     standings: Standings,
     traffic: Traffic,
+    timers: Timers,
+    /// The addressee and the type of each message of the current step.
+    outgoing: Vec<(usize, Name)>,
+    /// Whether a timer began the last step.
+    is_timer_step: bool,
     usual: Usual,
     active: Vec<Active>,
     /// Whether a waiting request follows the last step.
@@ -93,6 +103,9 @@ impl Shuffler {
             steps: Steps::new(settings, servers),
             standings: Standings::new(servers),
             traffic: Traffic::default(),
+            timers: Timers::new(settings.failover_ms, servers),
+            outgoing: Vec::new(),
+            is_timer_step: false,
             usual: Usual::new(settings, seed, servers),
             active: Vec::new(),
             admits_request: false,
@@ -115,6 +128,16 @@ impl Shuffler {
         self.steps.note_effect(effect);
     }
 
+    /// Notes the addressee of a message that the current step sends to another server.
+    pub fn note_addressee(&mut self, to: usize, name: Name) {
+        self.outgoing.push((to, name));
+    }
+
+    /// Notes a timer that has not fired yet.
+    pub(super) fn note_timer(&mut self, server: usize, length: Micros, due: Micros) {
+        self.timers.note(server, length, due);
+    }
+
     /// Notes a server's state after the current step.
     pub(super) fn observe(&mut self, server: usize, observation: Observation, leads: bool) {
         for change in self.standings.observe(server, observation, leads).into_iter().flatten() {
@@ -124,7 +147,11 @@ impl Shuffler {
 
     /// Ends the current step before its messages leave. Returns the moves that begin now.
     pub fn end_step(&mut self, now: u64, server: usize) -> Vec<Move> {
-        let Some(step) = self.steps.end(now, server) else { return Vec::new() };
+        let Some(step) = self.steps.end(now, server) else {
+            self.outgoing.clear();
+            return Vec::new();
+        };
+        self.is_timer_step = step.cause == Cause::Timer;
         self.done.tally.steps += 1;
         if step.cause == Cause::Start && !self.outlives_receivers() {
             self.traffic.forget(server);
@@ -136,10 +163,20 @@ impl Shuffler {
             let mut active = self.active.iter().map(|active| &active.made);
             let is_calm = !active.clone().any(|made| policy.is_disturbance(made));
             let is_cut_off = active.any(|made| made.cuts_off(server, self.servers));
-            let occasion =
-                Occasion { now, step, steps: &self.steps, traffic: &self.traffic, is_calm, is_cut_off };
+            let occasion = Occasion {
+                now,
+                step,
+                steps: &self.steps,
+                traffic: &self.traffic,
+                timers: &self.timers,
+                outgoing: &self.outgoing,
+                is_leaderless: self.standings.is_leaderless(),
+                is_calm,
+                is_cut_off,
+            };
             moves.extend(policy.draw(&occasion));
         }
+        self.outgoing.clear();
         moves.truncate(MAX_MOVES - self.done.moves.len());
         moves.iter().for_each(|made| self.begin(now, made));
         moves
@@ -153,7 +190,8 @@ impl Shuffler {
         }
         if made.does != Deed::Repeat {
             let only = made.only.as_deref().map(|text| self.steps.name(text));
-            self.active.push(Active { made: made.clone(), only, until: now.saturating_add(made.for_us) });
+            let until = now.saturating_add(made.for_us);
+            self.active.push(Active { made: made.clone(), only, until, caught: None });
         }
     }
 
@@ -181,6 +219,22 @@ impl Shuffler {
         arrival.filter(|_| !self.acts_on_link(&[Deed::Lose], from, to, Some(name))).ok_or("loss")
     }
 
+    /// Returns until when a message waits because a [single](Move::single) move has caught it, or else 0. A retry has
+    /// the same `content`, or is sent by a timer.
+    pub fn stall(&mut self, from: usize, to: usize, name: Name, content: &dyn Fn() -> u64) -> u64 {
+        let mut end = 0;
+        for Active { made, only, until, caught } in &mut self.active {
+            if !made.single || *only != Some(name) || !made.has_link(from, to) {
+                continue;
+            }
+            let content = content();
+            if *caught.get_or_insert(content) == content || self.is_timer_step {
+                end = end.max(*until);
+            }
+        }
+        end
+    }
+
     /// Returns how many messages have been routed since the one that a move repeats, if it is among the last
     /// [`REMEMBERED`].
     pub fn repeated(&mut self, made: &Move) -> Option<usize> {
@@ -206,7 +260,8 @@ impl Shuffler {
 
     fn acts_on_link(&self, deeds: &[Deed], from: usize, to: usize, name: Option<Name>) -> bool {
         self.active.iter().any(|Active { made, only, .. }| {
-            deeds.contains(&made.does) && (only.is_none() || *only == name) && made.has_link(from, to)
+            let has_type = only.is_none() || *only == name;
+            deeds.contains(&made.does) && !made.single && has_type && made.has_link(from, to)
         })
     }
 

@@ -2,25 +2,30 @@
 //!
 //! A deep bug needs one pattern several times, such as a new leader that is cut off at once. Independent draws
 //! seldom repeat a pattern. So each run has only a few reactions, as in swarm testing, and some *habits*: things that
-//! a step does and that then get the same reaction whenever they recur. A step can get moves in four ways:
+//! a step does and that then get the same reaction whenever they recur. A step can get moves in five ways:
 //!
 //! - by a habit, most often at a commitment
 //! - as a stray reaction, most often if it is rare or changes something
 //! - as a nuisance, which is too small to stop the cluster
 //! - as the repetition of an earlier message
+//! - by the theme of the run, if it has one
+
+mod theme;
 
 use super::patterns::{self, Aim, Length, Pattern, Reaction};
 use super::settings::{Deed, Move, Seat, Shuffle, Way};
 use super::steps::{Cause, Mark, Name, Step, Steps};
+use super::timers::Timers;
 use super::traffic::{Sent, Traffic};
 use crate::simulator::heap::Micros;
 use crate::simulator::stream::Stream;
+use theme::Theme;
 
 /// A step that changes something is at least this interesting, however common it is. A first step has 1.
 const LEAST_INTEREST: f64 = 0.15;
 /// The factor for the steps of a server that is cut off. The others need time to go on without it.
 const WHILE_CUT_OFF: f64 = 0.1;
-/// The share of the runs whose first reaction is a takeover.
+/// The share of the runs whose first reaction is a takeover, once a server leads.
 const TAKEOVERS: f64 = 0.7;
 /// The share of the stray reactions that are among those of the run.
 const FAMILIAR: f64 = 0.7;
@@ -31,6 +36,10 @@ pub(super) struct Occasion<'a> {
     pub(super) step: Step,
     pub(super) steps: &'a Steps,
     pub(super) traffic: &'a Traffic,
+    pub(super) timers: &'a Timers,
+    /// The addressee and the type of each message that the step sends.
+    pub(super) outgoing: &'a [(usize, Name)],
+    pub(super) is_leaderless: bool,
     /// Whether no [disturbance](Policy::is_disturbance) is in force.
     pub(super) is_calm: bool,
     /// Whether the step's server is on the smaller side of a partition.
@@ -72,7 +81,10 @@ pub(super) struct Policy {
     seed: u64,
     stream: Stream,
     temper: Temper,
+    theme: Theme,
     reactions: Vec<Reaction>,
+    /// Replaces the first reaction when a server leads.
+    with_leader: Option<Reaction>,
     /// A reaction costs one, and a commitment earns one. A system that gets nothing done can do nothing wrong.
     credit: u64,
     last_disturbed: Micros,
@@ -83,7 +95,8 @@ impl Policy {
         let mut stream = Stream::new(seed, "moves");
         let may = settings.may.clone();
         let first = if stream.chance(TAKEOVERS) { patterns::takeover } else { patterns::reaction };
-        let mut reactions = vec![first(&may, &mut stream)];
+        let with_leader = Some(first(&may, &mut stream));
+        let mut reactions = vec![patterns::reaction(&may, &mut Stream::new(seed, "without a leader"))];
         for _ in 0..stream.within(0..4) {
             reactions.push(patterns::reaction(&may, &mut stream));
         }
@@ -94,7 +107,9 @@ impl Policy {
             seed: stream.bits(),
             temper: Temper::draw(settings, &mut stream),
             stream,
+            theme: Theme::new(settings, seed),
             reactions,
+            with_leader,
             credit: 1,
             last_disturbed: now,
         }
@@ -106,6 +121,13 @@ impl Policy {
     }
 
     pub(super) fn draw(&mut self, occasion: &Occasion<'_>) -> Vec<Move> {
+        if let Some(first) = self.with_leader.take_if(|_| !occasion.is_leaderless) {
+            self.reactions[0] = first;
+        }
+        let mut moves = self.theme.draw(occasion);
+        if self.theme.is_alone(occasion) {
+            return moves;
+        }
         let rarity = 1.0 / (1.0 + occasion.step.recent);
         let makes_progress = occasion.steps.makes_progress(&occasion.step);
         let interest = if makes_progress { rarity.max(LEAST_INTEREST) } else { rarity * rarity };
@@ -120,7 +142,7 @@ impl Policy {
         if self.stream.chance(self.temper.nuisances * interest) {
             chosen.extend(patterns::nuisance(&self.may, &mut self.stream));
         }
-        let mut moves = Vec::from_iter(chosen.into_iter().filter_map(|it| self.complete(it, occasion)));
+        moves.extend(chosen.into_iter().filter_map(|it| self.complete(it, occasion)));
         if self.stream.chance(self.temper.repeats * rarity) {
             moves.extend(self.repetition(occasion));
         }
@@ -236,13 +258,17 @@ impl Policy {
         // Every age is as likely as twice that age.
         let newest = all.len().min(1 << self.stream.within(0..7));
         let sent = self.stream.pick(&all[..newest])?;
-        Some(Move {
-            peers: vec![Seat(sent.from)],
-            way: Way::In,
-            only: Some(steps.text(name).to_owned()),
-            number: Some(sent.number),
-            ..at(occasion, Deed::Repeat, vec![Seat(step.server)])
-        })
+        Some(repeat(occasion, sent))
+    }
+}
+
+fn repeat(occasion: &Occasion<'_>, sent: Sent) -> Move {
+    Move {
+        peers: vec![Seat(sent.from)],
+        way: Way::In,
+        only: Some(occasion.steps.text(sent.name).to_owned()),
+        number: Some(sent.number),
+        ..at(occasion, Deed::Repeat, vec![Seat(occasion.step.server)])
     }
 }
 
@@ -267,6 +293,7 @@ fn at(Occasion { step, steps, .. }: &Occasion<'_>, does: Deed, nodes: Vec<Seat>)
         way: Way::Both,
         only: None,
         number: None,
+        single: false,
         alone: false,
         for_us: 0,
     }

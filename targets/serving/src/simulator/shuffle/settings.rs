@@ -11,7 +11,7 @@ use crate::describe::server;
 #[serde(deny_unknown_fields)]
 pub struct Shuffle {
     /// The time that the system takes to replace a leader. Drawn moves last from a fraction of it to a few times as
-    /// long.
+    /// long, unless they go by a timer.
     pub failover_ms: u64,
     /// What the system promises to survive.
     pub may: Vec<Deed>,
@@ -149,6 +149,9 @@ pub struct Move {
     /// Which of the link's messages of this type is repeated, from 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u32>,
+    /// Whether it holds only the next message of its type, with the retries of that message.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub single: bool,
     /// Whether it ends the earlier moves, except those on a few links or for one type of message.
     #[serde(default, skip_serializing_if = "is_default")]
     pub alone: bool,
@@ -207,6 +210,7 @@ impl fmt::Display for Move {
             f.write_str("the earlier moves end, and ")?;
         }
         match self.does {
+            Deed::Reorder if self.single => write!(f, "one of {messages} {links} is held with its retries"),
             Deed::Hold | Deed::Reorder => write!(f, "{messages} {links} are held"),
             Deed::Lose => write!(f, "{messages} {links} are lost"),
             Deed::Repeat => {

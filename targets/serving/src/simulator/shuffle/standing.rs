@@ -26,6 +26,11 @@ impl Standings {
         ]
     }
 
+    /// Returns whether the servers report their states, and none has ever led. The router gets no reports.
+    pub(super) fn is_leaderless(&self) -> bool {
+        !self.has_leaders && self.seen.iter().any(Option::is_some)
+    }
+
     /// Returns whether the server leads, or else no server has ever led.
     pub(super) fn may_serve(&self, server: usize) -> bool {
         !self.has_leaders || self.seen[server].is_some_and(|(_, leads)| leads)

@@ -72,6 +72,7 @@ struct Kind {
     hash: u64,
     sends: Vec<Name>,
     makes_progress: bool,
+    hurries: bool,
     marks: Vec<Mark>,
     /// The type of the last message that a server got after such a step.
     next_message: Option<Name>,
@@ -216,7 +217,17 @@ impl Steps {
             };
             let start = (cause == Cause::Start).then_some(Mark { hash: 0, is_commitment: false });
             let marks = self.effects.iter().map(mark).chain(start).collect();
-            self.kinds.push(Kind { label, hash, sends, makes_progress, marks, next_message: None, tallies });
+            let hurries = self.effects.contains(&Effect::Hurries);
+            self.kinds.push(Kind {
+                label,
+                hash,
+                sends,
+                makes_progress,
+                hurries,
+                marks,
+                next_message: None,
+                tallies,
+            });
         }
         self.known.insert(key, kind);
         Some(kind)
@@ -257,6 +268,11 @@ impl Steps {
     /// Returns whether the step does more than a heartbeat or a refusal does.
     pub(super) fn makes_progress(&self, step: &Step) -> bool {
         self.kinds[step.kind].makes_progress
+    }
+
+    /// Returns whether the step sends something while earlier writes are not durable yet.
+    pub(super) fn hurries(&self, step: &Step) -> bool {
+        self.kinds[step.kind].hurries
     }
 
     pub(super) fn marks(&self, step: &Step) -> &[Mark] {

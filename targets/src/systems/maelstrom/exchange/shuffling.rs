@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use serving::internal::shuffle::{Cause, Deed, Effect, REMEMBERED, Shuffle, Shuffler, Tally};
+use serving::simulator::Digest;
 
 use super::{Exchange, Message, Party, REACTION_US, Record};
 
@@ -77,6 +78,9 @@ impl Exchange {
             Party::Node(_) | Party::Service(_) => Effect::Sends(shuffler.name(&record.message_type)),
         };
         shuffler.note_effect(effect);
+        if let (Party::Node(to), Effect::Sends(name)) = (record.to, effect) {
+            shuffler.note_addressee(to, name);
+        }
         let moves = shuffler.end_step(record.sent, node);
         let repeats = moves.iter().filter(|made| made.does == Deed::Repeat);
         let copies = Vec::from_iter(repeats.filter_map(|made| sent.get(shuffler.repeated(made)?)?.clone()));
@@ -99,7 +103,8 @@ impl Exchange {
         sent.truncate(REMEMBERED - 1);
         sent.push_front(may_repeat.then(|| message.clone()));
         let name = shuffler.name(&message.record.message_type);
-        shuffler.route(from, to, name, at)
+        let stalled_until = shuffler.stall(from, to, name, &|| Digest::of(&message.body));
+        shuffler.route(from, to, name, at.max(stalled_until.min(HELD - 1)))
     }
 
     /// Returns a message that has reached the end of its link, unless a move holds it there.
