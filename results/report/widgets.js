@@ -173,3 +173,8 @@ export function percent(part, whole) {
   const digits = (whole ? 100 * part / whole : 0).toFixed(1);
   return (digits === "0.0" && part > 0 ? "< 0.1" : digits === "100.0" && part < whole ? "> 99.9" : digits) + " %";
 }
+
+/** Shows the parts of a sentence that are in backticks as code. @param {?string} text */
+export function withCode(text) {
+  return text?.split(/`([^`]+)`/).map((part, n) => n % 2 ? el("code", {}, part) : part);
+}

@@ -4,7 +4,7 @@ import {shareableAddress} from "../address.js";
 import {clockText, momentText} from "../data.js";
 import {el} from "../dom.js";
 import {hashOf} from "../view.js";
-import {badge, banner, card, clipText, copyButton, fold, linkButton, notice, shortened} from "../widgets.js";
+import {badge, banner, card, clipText, copyButton, fold, linkButton, notice, shortened, withCode} from "../widgets.js";
 import {contextItems} from "./context.js";
 import {runFileLink} from "./parts.js";
 
@@ -90,11 +90,6 @@ function logTail(data) {
   const file = data.start_failure?.log;
   if (!lines.length) return null;
   return [el("pre", {class: "last-lines"}, lines.join("\n")), data.files.includes(file) && el("div", {class: "small"}, runFileLink(file))];
-}
-
-/** Shows the parts of a sentence that are in backticks as code. @param {?string} text */
-function withCode(text) {
-  return text?.split(/`([^`]+)`/).map((part, n) => n % 2 ? el("code", {}, part) : part);
 }
 
 /** @param {Run} data */
