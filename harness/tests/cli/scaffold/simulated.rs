@@ -1,6 +1,7 @@
 //! Programs that the simulator steps, in the projects of `stormglass new --simulated`.
 
 mod claims;
+mod damage;
 mod folders;
 mod renamed;
 mod replay;

@@ -10,6 +10,7 @@ mod story;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod trail;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -64,6 +65,7 @@ pub(crate) struct Violation<'a> {
 #[derive(Clone, Copy)]
 struct Exchange<'a> {
     role: Role,
+    did_damage: bool,
     access: Option<Access>,
     request: &'a Entry,
     /// The request again, if no answer arrived.
@@ -104,12 +106,24 @@ impl Cause {
         exchanges.retain(|it| it.role != Role::Context || conflict.or(damage).is_none());
         let answer = reveals.map(|it| it.answer);
         let any_answer = answer.or(exchanges.first().map(|it| it.answer));
-        let focus = conflict.or(damage).or(any_answer).or_else(|| search.crash(explanation))?;
+        // The servers' own account of the damage is more exact than what the history suggests.
+        let culprit = exchanges.iter().find(|it| it.did_damage && conflict.or(damage).is_none());
+        let focus = conflict
+            .or(damage)
+            .or(culprit.map(|it| it.answer))
+            .or(any_answer)
+            .or_else(|| search.crash(explanation))?;
 
         search.add([focus].into_iter().chain(answer), PROOF);
         for exchange in &exchanges {
             search.add([exchange.request, exchange.answer], if conflict.is_some() { STEP } else { EVIDENCE });
             if conflict.is_some() || damage.is_some() && exchange.role != Role::Contradicts {
+                continue;
+            }
+            if culprit.is_some() {
+                if exchange.did_damage {
+                    search.add_trail(*exchange, answer.map_or(u64::MAX, |it| it.time));
+                }
                 continue;
             }
             search.add_exchange(*exchange);
@@ -122,13 +136,14 @@ impl Cause {
         match (conflict, damage, contradicts, reveals) {
             (Some(conflict), ..) => start = search.add_conflict(conflict),
             (_, Some(damage), ..) => search.add_damage(damage),
+            _ if culprit.is_some() => {}
             (_, _, Some(first), Some(second)) => {
                 search.add_silence(first, second);
                 search.add_source(first);
             }
             _ => search.add(search.causes(focus).filter(|it| it.is_message()), STEP),
         }
-        search.add_turns(start, focus);
+        search.add_turns(start, culprit.and(answer).unwrap_or(focus));
 
         let anchors = exchanges.iter().flat_map(|it| [position(it.request), position(it.answer)]).collect();
         let mut cause = Cause {
@@ -465,20 +480,24 @@ impl Violation<'_> {
 
     fn exchange<'a>(&self, journal: &'a Journal, operation: &KeyOperation) -> Option<Exchange<'a>> {
         let from = operation.from?;
-        let to = operation.to.unwrap_or(u64::MAX);
+        // An operation of unknown outcome has no end, but its client may have tried several servers.
+        let gave_up = || {
+            self.history.get(operation.call).filter(|_| operation.did_damage)?;
+            Some(self.history.get(self.history.partner(operation.call)?)?.time)
+        };
+        let to = operation.to.or_else(gave_up).unwrap_or(u64::MAX);
         let client = format!("{CLIENT}{}", operation.process % self.clients.max(1));
         let during = journal.entries[journal.position_at(from)..].iter().take_while(|entry| entry.time <= to);
         // A request at the moment of the completion begins the next operation.
         let own = during.filter(|it| {
             (it.node == client && (it.time < to || from == to)) || (it.to == client && it.lost.is_empty())
         });
-        let own: Vec<&Entry> = own
-            .skip_while(|it| it.node != client)
-            .take(if operation.to.is_some() { MAX_FOUND } else { 1 })
-            .collect();
+        let own: Vec<&Entry> =
+            own.skip_while(|it| it.node != client).take(if to < u64::MAX { MAX_FOUND } else { 1 }).collect();
         let answer = *own.last()?;
         let request = own.iter().rfind(|it| it.to == answer.node && it.node == client).unwrap_or(&answer);
-        Some(Exchange { role: operation.role, access: self.access(operation.call), request, answer })
+        let access = self.access(operation.call);
+        Some(Exchange { role: operation.role, did_damage: operation.did_damage, access, request, answer })
     }
 
     fn access(&self, call: usize) -> Option<Access> {

@@ -2,6 +2,7 @@
 
 use checkers::{OpStatus, Operation, ValueRef};
 
+use super::damage::{self, Change, Update, change};
 use super::{Case, Contrast, Row, Table, named};
 use crate::account::wording::field;
 use crate::text::words::{capitalized, natural_sort};
@@ -31,6 +32,34 @@ fn transfer(request: ValueRef<'_>) -> Option<(String, String, i64)> {
     Some((named(field(request, "from")?), named(field(request, "to")?), field(request, "amount")?.as_int()?))
 }
 
+fn transfer_label<'h>(case: &Case<'h>, operation: &Operation<'h>) -> Option<String> {
+    let (from, to, amount) = transfer(case.request(operation))?;
+    Some(format!("transfer {amount} from {from} to {to}"))
+}
+
+/// Returns the transfers that explain the balances of a `wrong` read, unless the next read has the right total again.
+fn damaging<'h>(case: &Case<'h>, right: &Operation<'h>, wrong: &Operation<'h>) -> Option<Vec<Operation<'h>>> {
+    let before = balances(case.answer(right)?)?;
+    let after = balances(case.answer(wrong)?)?;
+    let mut later = case.operations().filter(|it| Some(it.call) > wrong.ret() && it.invocation.f == "read");
+    let next = later.find_map(|it| balances(case.answer(&it)?));
+    if sum(&after) != sum(&before) && next.is_some_and(|next| sum(&next) == sum(&before)) {
+        return None;
+    }
+    let update = |operation: Operation<'h>| {
+        let (from, to, amount) = transfer(case.request(&operation))?;
+        let debit = -change(&from, amount);
+        let credit = change(&to, amount);
+        let whole = debit + credit;
+        let broken =
+            vec![debit, credit, whole + debit, whole + credit, whole + whole, whole, Change::default()];
+        Some(Update { operation, whole, broken })
+    };
+    let updates = Vec::from_iter(case.operations().filter_map(update));
+    let hash = |all: &Balances| all.iter().map(|(name, it)| change(name, it.unwrap_or(0))).sum::<Change>();
+    Some(damage::suspects(&updates, Some(right), wrong, hash(&after) - hash(&before)))
+}
+
 pub(super) fn of(case: &Case<'_>, total: Option<i64>) -> Option<Contrast> {
     let read = case.quoted.last()?;
     let (mut seen, end) = (balances(case.answer(read)?)?, read.ret()?);
@@ -39,7 +68,8 @@ pub(super) fn of(case: &Case<'_>, total: Option<i64>) -> Option<Contrast> {
     let (transfers, reads): (Vec<_>, Vec<_>) = earlier.partition(|it| it.invocation.f == "transfer");
     let first = transfers.first().map_or(read.call, |it| it.call);
     let mut before = reads.iter().rev().filter(|it| it.ret().is_some_and(|ret| ret < first));
-    let initial = before.find_map(|it| balances(case.answer(it)?)).unwrap_or_default();
+    let opening = before.find(|it| case.answer(it).and_then(balances).is_some());
+    let initial = opening.and_then(|it| balances(case.answer(it)?)).unwrap_or_default();
     let total = total.or((!initial.is_empty()).then(|| sum(&initial)));
     let mut bounds: std::collections::HashMap<&str, [i64; 2]> =
         initial.iter().filter_map(|(account, balance)| Some((account.as_str(), [(*balance)?; 2]))).collect();
@@ -84,15 +114,23 @@ pub(super) fn of(case: &Case<'_>, total: Option<i64>) -> Option<Contrast> {
         (None, None) => format!("read → total {found}"),
     };
     let mut labels = vec![(read.call, label)];
-    let concurrent = transfers.iter().rev().filter(|it| it.ret().is_some_and(|ret| ret > read.call));
-    labels.extend(concurrent.take(MAX_TRANSFERS).filter_map(|it| {
-        let (from, to, amount) = transfer(case.request(it))?;
-        Some((it.call, format!("transfer {amount} from {from} to {to}")))
-    }));
     let mut completed = reads.iter().rev().filter(|it| is_certain(it) && it.invocation.f == "read");
     let correct = wrong_total.and_then(|total| {
         completed.find(|it| case.answer(it).and_then(balances).is_some_and(|all| sum(&all) == total))
     });
+    let is_damage = matches!(problem, "wrong-total" | "wrong-final-balance" | "unexplained-balance");
+    let right = correct.or(opening).filter(|_| is_damage);
+    let damaging = right.and_then(|right| damaging(case, right, read)).unwrap_or_default();
+    let concurrent = transfers.iter().rev().filter(|it| it.ret().is_some_and(|ret| ret > read.call));
+    let drawn = concurrent.filter(|_| damaging.is_empty()).take(MAX_TRANSFERS).chain(&damaging);
+    labels.extend(drawn.filter_map(|it| Some((it.call, transfer_label(case, it)?))));
+    let suspects = Vec::from_iter(
+        damaging.iter().filter_map(|it| Some(format!("{}'s {}", case.client(it), transfer_label(case, it)?))),
+    );
+    let blame = match suspects.is_empty() {
+        true => String::new(),
+        false => format!(" One half of {} explains the difference.", suspects.join(" or of ")),
+    };
     labels.extend(
         correct.zip(total).map(|(it, total)| (it.call, format!("last correct read → total {total}"))),
     );
@@ -100,7 +138,7 @@ pub(super) fn of(case: &Case<'_>, total: Option<i64>) -> Option<Contrast> {
         let change = if found > total { "appeared" } else { "vanished" };
         let read = capitalized(&case.read(read, &format!("balances that add up to {found}")));
         format!(
-            "{read}, although the total must stay {total}. An amount of {} {change}.",
+            "{read}, although the total must stay {total}. An amount of {} {change}.{blame}",
             found.abs_diff(total)
         )
     });
@@ -109,6 +147,7 @@ pub(super) fn of(case: &Case<'_>, total: Option<i64>) -> Option<Contrast> {
     Some(Contrast {
         sentence,
         labels,
+        damaging: damaging.iter().map(|it| it.call).collect(),
         interval: correct.map(|it| (it.invocation.time, case.history.event(end).time)),
         table: Table::new(caption, &["Account", "Transfers leave", "Returned"], rows),
         ..Contrast::default()

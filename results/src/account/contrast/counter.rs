@@ -2,10 +2,39 @@
 
 use checkers::{OpStatus, Operation};
 
+use super::damage::{self, Change, Update, change};
 use super::{Case, Contrast, Row, Table, range};
 use crate::text::words::{capitalized, natural_sort};
 
 const MAX_NODES: usize = 7;
+
+/// Returns the updates whose loss or repetition explains why all reads from some point on are wrong.
+fn damaging<'h>(
+    case: &Case<'h>,
+    updates: &[(Operation<'h>, i64)],
+    bounds: &dyn Fn(&Operation<'h>) -> [i64; 2],
+) -> Option<Vec<Operation<'h>>> {
+    let is_right = |read: &Operation<'h>| {
+        let [low, high] = bounds(read);
+        (low..=high).contains(&case.answer(read).and_then(|it| it.as_int()).unwrap_or(0))
+    };
+    let reads = Vec::from_iter(
+        case.operations().filter(|it| it.invocation.f == "read" && it.status() == OpStatus::Ok),
+    );
+    if is_right(reads.last()?) {
+        return None;
+    }
+    let (before, after) = reads.split_at(reads.partition_point(is_right));
+    let wrong = after.first()?;
+    let right = before.iter().rfind(|it| it.ret() < Some(wrong.call));
+    let count = |read| Some(change("", case.answer(read)?.as_int().unwrap_or(0)));
+    let update = |&(operation, amount): &(Operation<'h>, i64)| {
+        let whole = change("", amount);
+        Update { operation, whole, broken: vec![Change::default(), whole + whole] }
+    };
+    let updates = Vec::from_iter(updates.iter().map(update));
+    Some(damage::suspects(&updates, right, wrong, count(wrong)? - right.and_then(count).unwrap_or_default()))
+}
 
 pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
     let wrong = case.quoted.iter().rfind(|it| it.invocation.f == "read")?;
@@ -53,6 +82,10 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
     let mut labels = vec![(wrong.call, format!("read → {seen}, {difference}"))];
     let last = updates.iter().find(|(it, _)| case.is_quoted(it));
     labels.extend(last.map(|(it, amount)| (it.call, format!("last update: {amount:+}"))));
+    let suspects = damaging(case, &updates, &bounds).unwrap_or_default();
+    let damaging = Vec::from_iter(suspects.iter().map(|it| it.call));
+    let unlabelled = updates.iter().filter(|(it, _)| damaging.contains(&it.call) && !case.is_quoted(it));
+    labels.extend(unlabelled.map(|(it, amount)| (it.call, format!("update: {amount:+}"))));
     Some(Contrast {
         sentence: Some(format!(
             "{}, although the updates add up to {}. The read is {difference}.{hint}",
@@ -60,6 +93,7 @@ pub(super) fn of(case: &Case<'_>) -> Option<Contrast> {
             range(expected)
         )),
         labels,
+        damaging,
         culprit: Some(wrong.call),
         table: Table::new(
             "The counter on each node".to_owned(),

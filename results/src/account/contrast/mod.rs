@@ -6,6 +6,7 @@
 mod bank;
 mod commit;
 mod counter;
+mod damage;
 mod log;
 mod replicas;
 
@@ -36,6 +37,8 @@ pub(crate) struct Contrast {
     pub(crate) labels: Vec<(usize, String)>,
     /// The invocation of the operation with the wrong answer, if the last one need not be it.
     pub(crate) culprit: Option<usize>,
+    /// The invocations of the operations that explain damage which outlasts the read.
+    pub(crate) damaging: Vec<usize>,
     /// When the system went wrong, if that was before the operations of the evidence.
     pub(crate) interval: Option<(u64, u64)>,
     pub(crate) table: Table,

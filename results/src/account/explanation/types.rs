@@ -119,6 +119,9 @@ pub enum Role {
 pub struct KeyOperation {
     /// Its part in the violation.
     pub role: Role,
+    /// Whether it left the wrong data that a later operation has revealed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) did_damage: bool,
     /// The position of the invocation in the history.
     pub call: usize,
     /// The number of the client process.

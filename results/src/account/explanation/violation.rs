@@ -133,6 +133,21 @@ fn on_keys(evidence: &Evidence, set: Option<Value>) -> String {
     }
 }
 
+/// Returns the invocations of the operations that left wrong data behind. A later read only shows it.
+fn damaging(evidence: &Evidence, roles: Roles<'_>, contrast: Option<&Contrast>) -> Vec<usize> {
+    let did_damage = |it: &&QuotedOperation| match anomaly_name(anomaly(evidence)) {
+        "aborted-read" | "aborted-event" | "dirty-update" | "G1a" | "revived" | "unexpected-element" => {
+            it.fate == "fail"
+        }
+        "duplicated" => matches!(it.f.as_str(), "add" | "append" | "send"),
+        "duplicate-elements" | "lost-append" => true,
+        _ => false,
+    };
+    let others = quoted(evidence).iter().filter(|it| roles.reveals.is_some_and(|read| read.call != it.call));
+    let inferred = contrast.iter().flat_map(|it| it.damaging.iter().copied());
+    others.filter(did_damage).take(1).map(|it| it.call).chain(inferred).collect()
+}
+
 fn operations(
     record: &Record<'_>,
     evidence: &Evidence,
@@ -140,18 +155,24 @@ fn operations(
     contrast: Option<&Contrast>,
     extra: Option<&QuotedOperation>,
 ) -> Vec<KeyOperation> {
+    let damaging = damaging(evidence, roles, contrast);
+    let is_keyed = crate::record::evidence::key(evidence).is_some();
+    let unquoted = damaging.iter().filter(|call| quoted(evidence).iter().all(|it| it.call != **call));
+    let added = Vec::from_iter(unquoted.map(|call| QuotedOperation::at(record.history, *call, is_keyed)));
     let role = |it: &QuotedOperation| match Some(it.call) {
         call if call == roles.reveals.map(|it| it.call) => Role::Reveals,
         call if call == roles.contradicts.map(|it| it.call) => Role::Contradicts,
+        _ if damaging.contains(&it.call) => Role::Contradicts,
         _ => Role::Context,
     };
-    let mut chosen: Vec<&QuotedOperation> = quoted(evidence).iter().chain(extra).collect();
+    let mut chosen: Vec<&QuotedOperation> = quoted(evidence).iter().chain(extra).chain(&added).collect();
     let moment = roles.reveals.map_or(0, |it| it.call);
     cold::sort_by_key(&mut chosen, |it| (role(it) == Role::Context, it.call.abs_diff(moment)));
     chosen.truncate(MAX_OPERATIONS);
     cold::sort_by_key(&mut chosen, |it| it.ret.unwrap_or(it.call));
     let described = chosen.into_iter().map(|it| KeyOperation {
         role: role(it),
+        did_damage: damaging.contains(&it.call),
         call: it.call,
         process: it.process,
         client: Some(record.client(it)).filter(|client| *client != it.process),
