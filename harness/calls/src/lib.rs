@@ -10,9 +10,11 @@
 //! | `watch`, `tap` | the traps of a run; one connection |
 //! | `gate` | the decision that held bytes wait for |
 //! | `counts` | how often each call was made |
+//! | `masking` | names without the secrets of a run |
 
 mod counts;
 mod gate;
+mod masking;
 mod point;
 mod protocols;
 mod tap;

@@ -157,7 +157,9 @@ fn a_statement_is_named_without_its_values() {
         ("SELECT 'a\\' hunter'", "SELECT ?"),
         ("SELECT 'never closed", "SELECT ?"),
         ("SAVEPOINT sa_1", "SAVEPOINT"),
-        ("FETCH 10 FROM c_7f3a21", "FETCH ? FROM ?"),
+        ("DROP TABLE c_7f3a21", "DROP TABLE ?"),
+        ("LISTEN user_alice", "LISTEN"),
+        ("SELECT 1 AS \"alice@example.org\"", "SELECT ? AS ?"),
         (";", "empty statement"),
     ] {
         let conversation = vec![(Caller, messages(&[('Q', &format!("{statement}\0"))]))];
@@ -175,7 +177,7 @@ fn a_route_is_named_without_its_values() {
         ("/api/v1/users/alice/reset-password", "/api/v1/users/*/reset-password"),
         ("/bot12:AAF/sendMessage", "/*/sendMessage"),
         ("/hook/XqTZpLmWvB/qwhdkslapeoritmcnv", "/hook/*/*"),
-        ("/token/hunter;session=1", "/token/*"),
+        ("/Token/hunter;session=1", "/Token/*"),
         ("http://admin:hunter@shop/cart/", "/cart/"),
     ] {
         assert_eq!(names(Opening::Seen, &requests([path.to_owned()])), [format!("GET {expected}")]);
@@ -256,4 +258,15 @@ fn a_point_during_an_answer_holds_only_its_last_bytes() {
     let pieces = [(Caller, "GET / HTTP/1.1\r\n\r\n"), (Callee, head), (Callee, "1234")];
     assert_eq!(held("during:call", &pieces.map(|(side, text)| (side, text.into())).into()).unwrap(), "34");
     assert_eq!(held("during:call", &vec![(Caller, "?".into()), (Callee, "yes".into())]).unwrap(), "es");
+}
+
+#[test]
+fn a_name_without_its_secret_still_matches_the_call() {
+    let call = "GET /hook/bot-Swordfish/send";
+    let mut report =
+        Report { caught: Some(Caught { ends: ends(), call: call.to_owned() }), ..Report::default() };
+    report.mask(&["swordFISH".to_owned(), "o".to_owned()]);
+    let name = report.caught.unwrap().call;
+    assert_eq!(name, "GET /hook/*/send");
+    assert!(CallPoint { name, ..CallPoint::any() }.names(call));
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use calls::{CallPoint, Ends};
+use calls::{CallPoint, Ends, Prelude};
 use network::{CLIENTS, client_name, client_number};
 use targets::internal::Role;
 
@@ -17,6 +17,8 @@ pub(crate) struct CallLinks {
     pub(crate) clients: u32,
     /// Whether the backend shows the calls between roles.
     pub(crate) sees_roles: bool,
+    /// The roles and nodes after `--spare`.
+    pub(crate) spared: Vec<String>,
 }
 
 pub(crate) fn is_of_client(ends: &Ends) -> bool {
@@ -31,6 +33,20 @@ impl CallLinks {
             None if client_number(end).is_some() => CLIENTS,
             None => "",
         }
+    }
+
+    /// Returns the links by their roles, as a point names them.
+    pub(crate) fn describe(&self, links: &BTreeSet<Ends>) -> String {
+        let name = |ends: &Ends| {
+            let callee = Some(self.role_of(&ends.callee)).filter(|it| !it.is_empty()).unwrap_or(&ends.callee);
+            format!("{}->{callee}", self.role_of(&ends.caller))
+        };
+        Vec::from_iter(BTreeSet::from_iter(links.iter().map(name))).join(" or ")
+    }
+
+    fn is_spared(&self, node: &str) -> bool {
+        self.spared.iter().any(|name| name == node || name == self.role_of(node))
+            || self.roles.iter().any(|role| role.is_spared && role.has(node))
     }
 
     fn all(&self) -> impl Iterator<Item = Ends> {
@@ -57,7 +73,8 @@ impl CallLinks {
         let is_named = |name: &str, end: &str| name.is_empty() || name == end || name == self.role_of(end);
         let named = self
             .all()
-            .filter(|it| is_named(&point.caller, &it.caller) && is_named(&point.callee, &it.callee));
+            .filter(|it| is_named(&point.caller, &it.caller) && is_named(&point.callee, &it.callee))
+            .filter(|it| point.prelude != Prelude::Restart || !self.is_spared(&it.caller));
         if matches!(step.fault, Fault::KillClient(_) | Fault::PauseClient(_)) {
             return named.filter(is_of_client).collect();
         }

@@ -23,7 +23,8 @@ pub(super) fn of_target(target: &str) -> String {
     let mut route = String::new();
     let mut previous = "";
     for segment in path.split('/').skip(1).take(MAX_SEGMENTS) {
-        let is_id = previous.ends_with('s') || BEFORE_VALUES.contains(&previous);
+        let is_id =
+            previous.ends_with('s') || BEFORE_VALUES.iter().any(|it| it.eq_ignore_ascii_case(previous));
         let is_kept = segment.is_empty() || is_version(segment) || is_plain(segment) && !is_id;
         previous = if is_kept { segment } else { VALUE };
         route.push('/');

@@ -9,7 +9,7 @@ const GENERATED_DIGITS: usize = 3;
 /// A longer list of columns would push the table out of the name.
 const MAX_COLUMN_WORDS: usize = 6;
 /// These statements take values without quotes. Each keeps this many words.
-const WITH_BARE_VALUES: [(&str, usize); 7] = [
+const WITH_BARE_VALUES: [(&str, usize); 13] = [
     ("SET", 2),
     ("ALTER", 2),
     ("SAVEPOINT", 1),
@@ -17,6 +17,12 @@ const WITH_BARE_VALUES: [(&str, usize); 7] = [
     ("ROLLBACK", 2),
     ("DEALLOCATE", 1),
     ("CLOSE", 1),
+    ("DECLARE", 1),
+    ("FETCH", 1),
+    ("LISTEN", 1),
+    ("UNLISTEN", 1),
+    ("NOTIFY", 1),
+    ("CREATE", 2),
 ];
 
 pub(super) fn shape(statement: &[u8]) -> String {
@@ -57,7 +63,8 @@ fn telling_words(statement: &str) -> Vec<&str> {
 
 fn is_value(word: &str) -> bool {
     let is_constant = ["TRUE", "FALSE"].iter().any(|it| word.eq_ignore_ascii_case(it));
-    is_constant || word.bytes().filter(u8::is_ascii_digit).count() >= GENERATED_DIGITS
+    let is_text = word.trim_matches('"').contains(|it: char| !it.is_alphanumeric() && !"_$".contains(it));
+    is_constant || is_text || word.bytes().filter(u8::is_ascii_digit).count() >= GENERATED_DIGITS
 }
 
 fn without_values(statement: &str) -> String {

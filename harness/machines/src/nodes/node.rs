@@ -141,7 +141,7 @@ pub enum Task {
     WatchCalls(BTreeMap<IpAddr, calls::Ends>),
     /// Gives an order to that watch, and returns its report.
     #[doc(hidden)]
-    Calls(calls::Order),
+    Calls(Box<calls::Order>),
     /// Acts on a container or a pod that a platform has started.
     #[doc(hidden)]
     Member(MemberTask),

@@ -151,7 +151,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
     containers::validate(&planned.schedule, args, cluster)?;
     connections::validate(&planned.schedule, cluster)?;
     file_points::validate(&planned.schedule, cluster)?;
-    call_points::validate(&planned.schedule, cluster)?;
+    call_points::validate(&planned.schedule, &args.spare, cluster)?;
     triggers::validate_links(&planned.schedule, cluster)?;
     triggers::validate_workload(&planned.schedule, cluster)?;
     if cluster.backend().has_virtual_time() {

@@ -44,6 +44,7 @@ impl Plan {
             nodes: self.nodes.clone(),
             roles: self.target.roles().to_vec(),
             clients: self.concurrency,
+            spared: self.fault_definitions.spared.clone(),
             sees_roles: self.backend.kind().capabilities().sees_calls_between_roles(),
         }
     }

@@ -103,7 +103,11 @@ pub(crate) fn execute(
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
     let proxy = links.proxy().or(own_proxy.as_ref());
     if plan.schedule.watches_calls() {
-        fault_runtime.block_on(runner.watch_calls(plan.call_links(), proxy.map(Arc::as_ref)));
+        fault_runtime.block_on(runner.watch_calls(
+            plan.call_links(),
+            proxy.map(Arc::as_ref),
+            plan.all_secrets(),
+        ));
     }
     progress.watch(Arc::clone(recorder), Arc::clone(&runner));
 

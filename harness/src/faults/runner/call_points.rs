@@ -35,11 +35,13 @@ pub(super) struct CallPoints {
     links: OnceLock<CallLinks>,
     /// Why the calls between roles cannot be seen.
     obstacle: OnceLock<String>,
+    secrets: OnceLock<Vec<String>>,
 }
 
 impl FaultRunner {
     /// Begins to watch calls. Connections that are older may have no names.
-    pub(crate) async fn watch_calls(&self, links: CallLinks, proxy: Option<&Proxy>) {
+    pub(crate) async fn watch_calls(&self, links: CallLinks, proxy: Option<&Proxy>, secrets: Vec<String>) {
+        self.call_points.secrets.get_or_init(|| secrets);
         let CallPoints { watch, obstacle, .. } = &self.call_points;
         if let Some(proxy) = proxy {
             let nodes = links.nodes.clone();
@@ -67,6 +69,7 @@ impl FaultRunner {
             joined.resets += report.resets;
             joined.counts.extend(report.counts);
         }
+        joined.mask(self.call_points.secrets.get().map_or(&[], Vec::as_slice));
         joined
     }
 
@@ -89,7 +92,8 @@ impl FaultRunner {
         }
         let caught = self.await_call(step, &trap, stop).await.ok_or_else(|| {
             Injection::Skipped(format!(
-                "the trigger `{point}` did not occur; {NETWORK_CALLS} lists the calls"
+                "the trigger `{point}` did not occur on {}; {NETWORK_CALLS} lists the calls",
+                links.describe(&trap.links)
             ))
         })?;
         aim(step, &caught.ends, links);

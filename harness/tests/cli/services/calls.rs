@@ -103,6 +103,7 @@ fn a_point_that_cannot_occur_is_refused() {
         ("service.toml --when 'after:call(db->db)'", "from one role to another"),
         ("service.toml --when 'after:call(GET'", "`)` is missing"),
         ("redis -n 1 --when after:call@restart", "needs a caller with a restart policy"),
+        ("service.toml --spare api --when after:call@restart", "that is not spared"),
         ("raft-kv --backend simulated --when after:call", "needs TCP connections"),
         ("redis -n 1 -w set --when lock", "needs a workload with locks"),
     ] {

@@ -204,6 +204,8 @@ fn noun(record: &Record<'_>, attempt: &Attempt) -> String {
         _ if attempt.cuts_only_clients() => return "a client partition".to_owned(),
         Some(class) if attempt.class == "partition" && !splits => return class.noun.to_owned(),
         Some(class) => (class.noun, class.link),
+        None if attempt.class == "restart" => ("a restart", "of"),
+        None if attempt.class == "reconnect" => ("a reset of the connections", "to"),
         None => (other.as_str(), "on"),
     };
     let link = attempt.value["process"].as_str().map_or(link.to_owned(), |name| format!("{link} {name} on"));

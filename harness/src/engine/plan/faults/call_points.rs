@@ -9,14 +9,18 @@ use crate::faults::call_links::CallLinks;
 use crate::faults::kinds::network::CLOSE;
 use crate::faults::{Fault, Schedule, Step};
 
-pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
+pub(super) fn validate(
+    schedule: &Schedule,
+    spared: &[String],
+    cluster: &ClusterInfo<'_>,
+) -> Result<(), PlanError> {
     for step in &schedule.steps {
         if matches!(&step.fault, Fault::Network { kind, .. } if kind == CLOSE) && !step.acts_on_one_call() {
             let problem = "`network:close` needs a call to act on; add, for example, `--when after:call`";
             return Err(PlanError::Bad(problem.to_owned()));
         }
         if let Some(point) = step.call_point()
-            && let Some(problem) = problem(step, point, cluster)
+            && let Some(problem) = problem(step, point, spared, cluster)
         {
             return Err(PlanError::Bad(format!("the trigger `{point}` {problem}")));
         }
@@ -24,12 +28,13 @@ pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result
     Ok(())
 }
 
-fn problem(step: &Step, point: &CallPoint, cluster: &ClusterInfo<'_>) -> Option<String> {
+fn problem(step: &Step, point: &CallPoint, spared: &[String], cluster: &ClusterInfo<'_>) -> Option<String> {
     let backend = cluster.backend();
     let all = CallLinks {
         nodes: cluster.nodes.to_vec(),
         roles: cluster.target.roles().to_vec(),
         clients: cluster.clients,
+        spared: spared.to_vec(),
         sees_roles: backend.sees_calls_between_roles(),
     };
     let roles = all.roles.iter().map(|role| role.name.as_str());
@@ -47,13 +52,13 @@ fn problem(step: &Step, point: &CallPoint, cluster: &ClusterInfo<'_>) -> Option<
         format!("names `{end}`, which does not exist; use one of {}", known.join(", "))
     } else if links.is_empty() && !all.sees_roles {
         "needs local nodes or --compose; here, Stormglass sees only the calls of `clients`".to_owned()
+    } else if point.prelude == Prelude::Restart && !has_policy {
+        "needs a caller with a restart policy that is not spared; set `restart` for its role, or use `@reconnect`".to_owned()
     } else if links.is_empty() {
         format!(
             "has no connection that `{}` can act on; a call goes from a client to a node, or from one role to another",
             step.fault.label()
         )
-    } else if point.prelude == Prelude::Restart && !has_policy {
-        "needs a caller with a restart policy; set `restart` for its role, or use `@reconnect`".to_owned()
     } else if step.delay_ms > 0 {
         format!("holds the call for the fault; remove `delay_ms` from step {}", step.id)
     } else {

@@ -53,6 +53,7 @@ pub(super) async fn give(order: &Order, members: &[Presence]) -> Vec<Report> {
         _ => true,
     };
     let hosts = Vec::from_iter(members.iter().filter(is_concerned).filter_map(Presence::host));
-    let answers = futures_all(hosts.iter().map(|host| host.perform(Task::Calls(order.clone())))).await;
+    let answers =
+        futures_all(hosts.iter().map(|host| host.perform(Task::Calls(Box::new(order.clone()))))).await;
     answers.into_iter().filter_map(|answer| serde_json::from_value(answer.ok()?).ok()).collect()
 }
