@@ -39,7 +39,7 @@ const ANYWHERE: [&str; 9] = [
     ": runtime error: ",
 ];
 /// Servers often leave these uncaught in the thread of one connection, and faults cause them.
-const CAUSED_BY_FAULTS: [&str; 16] = [
+const CAUSED_BY_FAULTS: [&str; 15] = [
     // Each of its members is a report of its own.
     "ExceptionGroup",
     // A kill has cut the traceback off before its exception.
@@ -52,8 +52,6 @@ const CAUSED_BY_FAULTS: [&str; 16] = [
     "ConnectionAbortedError",
     "BrokenPipeError",
     "TimeoutError",
-    // With asyncio, every timeout and every shutdown begins as this.
-    "CancelledError",
     "OSError",
     "KeyboardInterrupt",
     "SystemExit",
@@ -270,10 +268,15 @@ fn traceback_reach(rest: &[&str]) -> usize {
 }
 
 /// Recognizes the idiom that tries a lookup and falls back, as a pool does that connects if it is empty. Python
-/// prints the lookup only because the fallback has failed, and that exception is a report of its own.
+/// prints the lookup only because the fallback has failed, and that exception is a report of its own. With
+/// asyncio, every timeout begins as a cancellation in the same way.
 fn is_caught_lookup(traceback: &[&str]) -> bool {
     let mut lines = traceback.iter().skip_while(|line| !names_exception(line));
-    let is_lookup = |line: &&str| ["IndexError", "KeyError"].iter().any(|name| bare(line).starts_with(name));
+    let is_lookup = |line: &&str| {
+        ["IndexError", "KeyError", "asyncio.exceptions.CancelledError"]
+            .iter()
+            .any(|name| bare(line).starts_with(name))
+    };
     lines.next().is_some_and(is_lookup) && lines.take(2).any(|line| line.contains(CHAINED))
 }
 
@@ -455,6 +458,7 @@ mod tests {
                    Traceback (most recent call last):\n  File \"a.py\", line 1\nBrokenPipeError: [Errno 32]\n\
                    [b] Traceback (most recent call last):\n[b]   File \"a.py\"\n[b] -----\n[b] socket.timeout\n\
                    Traceback (most recent call last):\n  File \"a.py\"\nasyncio.exceptions.CancelledError\n\
+                   \nDuring handling of the above exception, another exception occurred:\n\
                    Traceback (most recent call last):\n  File \"killed.py\", line 1\nserving\n\
                    panic: on purpose\n";
         let log = &log.replace(PYTHON, &format!("Exception in thread 1:\n{PYTHON}"));
