@@ -11,6 +11,8 @@ use crate::record::limits::Limit;
 const MIN_SHARE: f64 = 0.8;
 /// Failures of different natures must meet more often than independent ones would, except with this probability.
 const MAX_CHANCE: f64 = 0.1;
+/// A run has many faults, so one meeting says little.
+const MIN_MEETINGS: f64 = 2.0;
 /// A failure in this share of the runs meets every other, so that says nothing.
 const EVERYWHERE: f64 = 0.9;
 
@@ -58,8 +60,13 @@ impl Hunt {
             // It takes only one companion, or a rare finding would join two defects that its run had.
             let companions = peers.clone().filter(|(_, other)| self.goes_with(finding, other));
             let companion = companions.rev().max_by_key(|(_, other)| other.count);
-            let namesake = peers.clone().find(|(_, other)| is_same_anomaly(finding, other));
-            for (other_at, _) in companion.into_iter().chain(namesake) {
+            let namesakes =
+                peers.filter(|(_, other)| is_same_anomaly(finding, other) && other.count >= finding.count);
+            let namesake = namesakes.rev().max_by_key(|(_, other)| other.count);
+            // The most frequent of its runs can still go with another workload.
+            let is_main =
+                companion.is_none_or(|(_, other)| other.count <= finding.count && finding.beside.is_none());
+            for (other_at, _) in companion.into_iter().chain(namesake.filter(|_| is_main)) {
                 let joined = [numbers[at], numbers[other_at]];
                 let first = joined[0].min(joined[1]);
                 numbers
@@ -85,7 +92,11 @@ impl Hunt {
         match is_inconsistency(finding) && is_inconsistency(other) {
             true => rate < EVERYWHERE || together >= MIN_SHARE * other.count as f64,
             // Two assertions or crashes with different fingerprints are at different places in the code.
-            false => finding.kind() != other.kind() && rate.powf(together) <= MAX_CHANCE,
+            false => {
+                finding.kind() != other.kind()
+                    && together >= MIN_MEETINGS
+                    && rate.powf(together) <= MAX_CHANCE
+            }
         }
     }
 }

@@ -139,6 +139,8 @@ fn independent_bugs_stay_apart_although_they_meet() {
     for runs in [
         &[(&[stale][..], 20), (&[lost], 10), (&[stale, lost, "overtaken: set"], 2)][..],
         &[(&[stale], 95), (&[stale, lost], 5)],
+        &[(&[lost], 10), (&["stale-read: register"], 15), (&[lost, stale], 1)],
+        &[(&[lost, error], 1)],
         &[(&[error], 50), (&[error, lost], 2)],
         &[(&["assertion: stock", "assertion: price"], 5)],
     ] {
