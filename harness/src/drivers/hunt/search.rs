@@ -204,6 +204,9 @@ impl Search for Searcher<'_, '_> {
         self.lanes.end(drawn.scenario.seed());
         if let Some(plan) = &mut self.hunter.own_code {
             plan.note(&drawn, ended.as_ref().map(|ended| &ended.sample), &mut self.hunter.hunt);
+            if let Some(ended) = &ended {
+                plan.note_failures(&drawn, &ended.sample, &ended.look.follow_up, &mut self.hunter.hunt);
+            }
         }
         let lacked_failover = self.hunter.hunt.measured.is_none_or(|it| it.failover_seconds.is_none());
         let sample = ended

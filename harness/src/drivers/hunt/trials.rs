@@ -258,7 +258,10 @@ impl Drawer<'_> {
         let suits = |entry: &str| {
             let ends_members =
                 |it: &Choice| matches!(it.class(), Some(FaultClass::Crash | FaultClass::Replace));
-            Choice::parse(entry.trim()).is_ok_and(|choice| suits_a_trial(&choice) || ends_members(&choice))
+            // A trial would shorten the grace period, and kill a server that the user only wants stopped.
+            let choice =
+                Choice::parse(entry.trim()).ok().filter(|it| it.class() != Some(FaultClass::Terminate));
+            choice.is_some_and(|choice| suits_a_trial(&choice) || ends_members(&choice))
         };
         let is_free = !self.menu.has_fixed_timing && self.is_free("time_limit");
         if !is_free || !faults.split(',').all(suits) || !random.random_bool(SHARE_OF_DRAWN_RUNS) {

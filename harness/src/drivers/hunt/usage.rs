@@ -17,10 +17,14 @@ const MAX_RUNS_PER_CORE: usize = 8;
 const MAX_RUNS_PER_LIMITED_CORE: usize = 3;
 
 pub(super) fn max_runs_per_core() -> usize {
+    if has_all_cores() { MAX_RUNS_PER_CORE } else { MAX_RUNS_PER_LIMITED_CORE }
+}
+
+pub(super) fn has_all_cores() -> bool {
     let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
     // The first line has the sum.
     let cores = stat.lines().skip(1).take_while(|line| line.starts_with("cpu")).count();
-    if cores > pool::cores() { MAX_RUNS_PER_LIMITED_CORE } else { MAX_RUNS_PER_CORE }
+    cores <= pool::cores()
 }
 
 /// The idle and the total time of the machine. The time of the runs alone would be low on a busy machine, and add runs

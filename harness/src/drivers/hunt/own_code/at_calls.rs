@@ -153,7 +153,7 @@ fn step_at(
     let has_prelude = match point.prelude {
         Prelude::None => true,
         Prelude::Reconnect => reset.is_some(),
-        Prelude::Restart => crash.is_some(),
+        Prelude::Restart => crash.is_some() && menu.settings.max_faults.is_none_or(|most| most > 1),
     };
     let step = match action {
         // A library gets an error from a reset, and none from an end in order.

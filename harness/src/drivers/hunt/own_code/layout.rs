@@ -166,7 +166,10 @@ impl<'a> Layout<'a> {
     /// or has shown its finding already.
     pub(super) fn add(&mut self, step: Step, wait_ms: u64) -> bool {
         let length_ms = step.for_ms + 2 * step.idle_ms + GAP;
-        if self.spent.has(&step) || self.is_full() || self.expected_ms + length_ms > self.limit_ms {
+        if self.spent.excludes(&step, self.scenario.seed())
+            || self.is_full()
+            || self.expected_ms + length_ms > self.limit_ms
+        {
             return false;
         }
         self.steps.push(Step {

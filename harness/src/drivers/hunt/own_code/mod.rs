@@ -19,7 +19,7 @@ mod parts;
 mod points;
 mod spent;
 
-use results::internal::Hunt;
+use results::internal::{FollowUp, Hunt};
 
 use super::draw::{Drawer, Drawn};
 use super::lanes::Pace;
@@ -168,7 +168,7 @@ impl OwnCode {
     pub(super) fn without_spent(&self, drawn: Drawn) -> Drawn {
         let mut steps = drawn.scenario.plan().map(|plan| plan.schedule.steps).unwrap_or_default();
         let planned = steps.len();
-        steps.retain(|step| !self.spent.has(step));
+        steps.retain(|step| !self.spent.excludes(step, drawn.scenario.seed()));
         if steps.len() == planned {
             drawn
         } else {
@@ -180,14 +180,24 @@ impl OwnCode {
     pub(super) fn note(&mut self, drawn: &Drawn, sample: Option<&Sample>, hunt: &mut Hunt) {
         let Ok(plan) = drawn.scenario.plan() else { return };
         self.points.note(&plan, drawn.workload(), sample, hunt);
+        self.add_outages(&outages::FIRST);
+        self.add_outages(&outages::LATER);
+    }
+
+    pub(super) fn note_failures(
+        &mut self,
+        drawn: &Drawn,
+        sample: &Sample,
+        follow_up: &FollowUp,
+        hunt: &mut Hunt,
+    ) {
+        let Ok(plan) = drawn.scenario.plan() else { return };
         // If the servers are under test too, the usual runs keep their faults.
         let may_spend =
             self.themes.iter().any(|(theme, _)| *theme == Theme::Usual) || plan.schedule.watches_calls();
-        if let Some(sample) = sample.filter(|_| drawn.is_promised && may_spend) {
-            self.spent.note(&plan, sample, hunt);
+        if drawn.is_promised && may_spend {
+            self.spent.note(&plan, sample, follow_up, hunt);
         }
-        self.add_outages(&outages::FIRST);
-        self.add_outages(&outages::LATER);
     }
 }
 

@@ -63,11 +63,13 @@ impl Part {
             FaultSpec::Named(named) if choice.entry.contains('@') => named.fault.selector(),
             _ => choice.aim(),
         };
+        let is_minority = aim == NodeSelector::One && self.nodes.len() > 2;
         match &choice.place {
             Some(place) => {
                 *place == format!("{}.{aim}", self.name) || *place == self.name && aim == NodeSelector::One
             }
-            None => selector.is_none_or(|promised| promised == aim),
+            None => selector
+                .is_none_or(|promised| promised == aim || promised == NodeSelector::Minority && is_minority),
         }
     }
 
@@ -108,7 +110,8 @@ impl Part {
     pub(super) fn isolation(&self, menu: &Menu) -> Option<Step> {
         let is_promised = |shape| menu.promised(&FaultSpec::Partition(shape)).is_some();
         let others = menu.plan().nodes.iter().filter(|node| !self.nodes.contains(node)).map(String::as_str);
-        let mut callers = Vec::from_iter(others.filter(|_| is_promised(PartitionKind::One)));
+        let shape = if self.nodes.len() == 1 { PartitionKind::One } else { PartitionKind::Majority };
+        let mut callers = Vec::from_iter(others.filter(|_| is_promised(shape)));
         let kind = if self.name.is_empty() { PartitionKind::NoClients.name() } else { CUSTOM };
         callers.extend(is_promised(PartitionKind::NoClients).then_some(CLIENTS));
         let nodes = Vec::from_iter(self.nodes.iter().map(String::as_str));

@@ -4,9 +4,9 @@
 //! for the data. The fault that preceded a finding is therefore not injected into that part again. If it struck at a
 //! call, only that point is left out at first, and all of them once another point repeats the finding.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use results::internal::Hunt;
+use results::internal::{FollowUp, Hunt, Weight};
 
 use super::points;
 use crate::drivers::failure_search::moment::Moment;
@@ -17,6 +17,10 @@ use crate::faults::Step;
 
 /// In ms. A write that a fault loses can have been acknowledged this long before it.
 const JUST_BEFORE: u64 = 100;
+/// A fault on the user's own code may show a second bug, so one run in this many can still have it.
+const OWN_ONE_IN: u64 = 4;
+/// A failure that follows more kinds of faults probably needs none of them.
+const MAX_KINDS_PER_FAILURE: usize = 6;
 
 /// A kind of trial.
 #[derive(PartialEq)]
@@ -53,7 +57,10 @@ impl Kind {
 
 #[derive(Default)]
 pub(super) struct Spent {
-    kinds: Vec<Kind>,
+    on_dependencies: Vec<Kind>,
+    on_own_code: Vec<Kind>,
+    /// How many of these each fingerprint has caused.
+    blamed: BTreeMap<String, usize>,
     /// Each point with the label of its kind.
     points: BTreeSet<(String, String)>,
     /// Each fingerprint that a named point has shown, with the label of its kind.
@@ -61,18 +68,30 @@ pub(super) struct Spent {
 }
 
 impl Spent {
-    pub(super) fn has(&self, step: &Step) -> bool {
+    /// Returns whether the run with this seed must do without the step.
+    pub(super) fn excludes(&self, step: &Step, seed: u64) -> bool {
+        self.has(step, if seed.is_multiple_of(OWN_ONE_IN) { &[] } else { &self.on_own_code })
+    }
+
+    fn has(&self, step: &Step, on_own_code: &[Kind]) -> bool {
         let kind = Kind::of(step);
         let has_point =
             step.call_point().is_some_and(|it| self.points.contains(&(points::name(it), kind.label())));
-        has_point || self.kinds.iter().any(|spent| spent.includes(&kind))
+        has_point || self.on_dependencies.iter().chain(on_own_code).any(|spent| spent.includes(&kind))
     }
 
-    pub(super) fn note(&mut self, plan: &Plan, sample: &Sample, hunt: &mut Hunt) {
+    pub(super) fn note(&mut self, plan: &Plan, sample: &Sample, follow_up: &FollowUp, hunt: &mut Hunt) {
         // An error in a log neither ends a run nor makes it wait.
         let mut costly = sample.failures.iter().filter(|it| it.kind.is_violation() || it.rests_on_wait);
-        let Some(failure) = costly.find(|it| it.kind.blames_system()) else { return };
-        let Some(step) = suspect(plan, &failure.moment).filter(|step| !self.has(step)) else { return };
+        let Some(failure) =
+            costly.find(|it| it.kind.blames_system() && Weight::of(it, follow_up) == Weight::Counts)
+        else {
+            return;
+        };
+        let Some(step) = suspect(plan, &failure.moment).filter(|step| !self.has(step, &self.on_own_code))
+        else {
+            return;
+        };
         let kind = Kind::of(step);
         match step.call_point() {
             Some(point) if point.name.is_empty() => {}
@@ -80,11 +99,25 @@ impl Spent {
                 self.points.insert((points::name(point), kind.label()));
             }
             _ => {
-                hunt.spent_faults.insert(kind.label());
-                self.kinds.push(kind);
+                let blamed = self.blamed.entry(failure.fingerprint.clone()).or_default();
+                *blamed += 1;
+                if *blamed <= MAX_KINDS_PER_FAILURE {
+                    hunt.spent_faults.insert(kind.label());
+                    let list = if hits_own_code(plan, step, &kind) {
+                        &mut self.on_own_code
+                    } else {
+                        &mut self.on_dependencies
+                    };
+                    list.push(kind);
+                }
             }
         }
     }
+}
+
+fn hits_own_code(plan: &Plan, step: &Step, kind: &Kind) -> bool {
+    let mut own_roles = plan.target.roles().iter().filter(|role| role.is_own);
+    step.acts_on_one_call() || own_roles.any(|role| kind.nodes.iter().any(|node| role.has(node)))
 }
 
 /// Returns the last step that began while the system still behaved correctly.

@@ -90,7 +90,7 @@ fn a_fault_that_has_shown_its_finding_is_left_out_only_on_that_part() {
             Moment { at_ms: 9000, since_ms: 950, began_ms: vec![(0, 1000), (1, 3000)], ..Moment::default() };
         let sample = Sample { failures: vec![Sighting { failure, moment }], ..Sample::default() };
         let mut hunt = Hunt::default();
-        plan.note(run, Some(&sample), &mut hunt);
+        plan.note_failures(run, &sample, &FollowUp::Needless, &mut hunt);
         assert_eq!(Vec::from_iter(hunt.spent_faults), ["kill of broker-1"]);
         let later = [first_steps(plan, drawer), first_steps(plan, drawer)].concat();
         assert!(

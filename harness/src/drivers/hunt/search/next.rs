@@ -26,8 +26,10 @@ impl Searcher<'_, '_> {
         if let Some((measured, sampled)) = hunter.hunt.measured.as_mut().zip(sampled) {
             measured.cores_per_run = sampled.cores_per_run;
         }
-        if hunter.own_code.is_some() {
-            self.is_calm = sampled.map_or(self.is_calm, |sampled| sampled.recent_busy_share < CPU_SHARE);
+        if let Some(sampled) = sampled.filter(|_| hunter.own_code.is_some()) {
+            // Under a CPU limit, or with an engine elsewhere, the idle time here says nothing about the servers.
+            let is_local = hunter.menu.plan().backend.kind().capabilities().has_local_processes();
+            self.is_calm = is_local && usage::has_all_cores() && sampled.recent_busy_share < CPU_SHARE;
             self.machine.set_calm(self.is_calm);
         }
         let under_way = under_way - self.lanes.waiting();
