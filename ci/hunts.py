@@ -23,6 +23,7 @@ import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 KNOWN_FAILURES = Path(__file__).resolve().parent / "suites/real.toml"
 MODES = ("simulated", "local", "known")
@@ -64,17 +65,22 @@ def select(program: str, mode: str, patterns: list[str]) -> list[Failure]:
     return [it for it in failures if any(fnmatch.fnmatch(it.name, pattern) for pattern in patterns)]
 
 
-def hunt(program: str, failure: Failure, budget: str, seed: str) -> float | None:
-    """Prints the result for a failure, and returns the seconds to its anomaly."""
+def results_of(program: str, arguments: list[str]) -> dict[str, Any]:
+    """Returns the JSON of one hunt."""
     with tempfile.TemporaryDirectory() as out:
-        words = ["hunt", *failure.words, "--first=" + ",".join(failure.anomalies), "--no-shrink"]
-        words += ["--budget", budget, "--seed", seed, "--quiet", "--out", out]
+        words = ["hunt", *arguments, "--no-shrink", "--quiet", "--out", out]
         done = call(program, words)
         if needed := re.search(r"does not apply to .*; use --opt (\S+)", done.stderr):
             done = call(program, [*words, "--opt", needed[1]])
     if not done.stdout:
         sys.exit(f"{shlex.join(words)}: {done.stderr}")
-    results = json.loads(done.stdout)
+    return dict(json.loads(done.stdout))
+
+
+def hunt(program: str, failure: Failure, budget: str, seed: str) -> float | None:
+    """Prints the result for a failure, and returns the seconds to its anomaly."""
+    first = "--first=" + ",".join(failure.anomalies)
+    results = results_of(program, [*failure.words, first, "--budget", budget, "--seed", seed])
     times: list[float] = [it["seconds"] for it in results["findings"] if set(it["anomalies"]) & set(failure.anomalies)]
     outcome = f"{min(times):6.1f} s" if times else "  missed"
     findings = "; ".join(it["fingerprint"] for it in results["findings"])
