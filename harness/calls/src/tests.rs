@@ -244,7 +244,7 @@ fn a_point_is_read_as_people_type_it() {
         ("before:call()@reconnect", Ok("before:call@reconnect")),
         ("before:call(GET", Err(PointError::Unclosed)),
         ("before:call(GET)#0", Err(PointError::Ending)),
-        ("during:call", Err(PointError::Beginning)),
+        ("around:call", Err(PointError::Beginning)),
     ] {
         assert_eq!(typed.parse::<CallPoint>().map(String::from), read.map(str::to_owned));
     }

@@ -70,3 +70,11 @@ fn fault_can_name_a_node_of_any_target() {
     run(&dir, "raft-kv --backend simulated -n 3 -r 50 -t 6s --faults kill@n3").with_code(0);
     assert!(installed(&dir, "kill").iter().all(|kill| kill["value"]["nodes"] == json!(["n3"])));
 }
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn rabbitmq_starts_with_the_node_names_of_a_role() {
+    let dir = TestDir::new();
+    dir.file("service.toml", "workloads = ['queue']\nclient.role = 'mq'\nrole.mq.target = 'rabbitmq'");
+    run(&dir, "service.toml --faults none -t 1s").without_violation();
+}

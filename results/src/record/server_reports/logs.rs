@@ -454,13 +454,13 @@ mod tests {
 
     #[test]
     fn ordinary_errors_are_no_findings_unless_the_target_says_so() {
-        let log = "ERROR lost peer 2\nlevel=info msg=\"recovered from panic: none\"\nWARN checksum mismatch in 7\n\
+        let log = "ERROR lost peer 2\nlevel=info msg=\"recovered from panic: none\"\n\
                    Traceback (most recent call last):\n  File \"a.py\", line 1\nBrokenPipeError: [Errno 32]\n\
                    [b] Traceback (most recent call last):\n[b]   File \"a.py\"\n[b] -----\n[b] socket.timeout\n\
                    Traceback (most recent call last):\n  File \"a.py\"\nasyncio.exceptions.CancelledError\n\
                    \nDuring handling of the above exception, another exception occurred:\n\
                    Traceback (most recent call last):\n  File \"killed.py\", line 1\nserving\n\
-                   panic: on purpose\n";
+                   WARN checksum mismatch in 7\npanic: on purpose\n";
         let log = &log.replace(PYTHON, &format!("Exception in thread 1:\n{PYTHON}"));
         let mut rules = LogRules::default();
         assert_eq!(fingerprints(log, &rules), ["panic: on purpose"]);

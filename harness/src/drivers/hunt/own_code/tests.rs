@@ -30,13 +30,15 @@ fn with_plan(hunt_table: &str, flags: &str, test: impl FnOnce(&mut OwnCode, &Dra
             {"caller": "worker-2", "callee": "broker-1", "call": "AUTH", "calls": 3, "connections": 3}]"#,
     )
     .unwrap();
-    let first = plan.first(0, &drawer).unwrap();
+    let early = runs(&mut OwnCode::of(menu).unwrap(), &drawer, Pace::Busy, 4);
+    let first = early.into_iter().find(|run| run.scenario.steps()[0].has_point()).unwrap();
     plan.note(&first, Some(&sample), &mut Hunt::default());
     test(&mut plan, &drawer);
 }
 
 fn runs(plan: &mut OwnCode, drawer: &Drawer<'_>, pace: Pace, count: u64) -> Vec<Drawn> {
-    let turns = (0..count).filter_map(|seed| plan.next(pace, seed, drawer));
+    // With an odd seed, no fault returns that has shown its finding.
+    let turns = (0..count).filter_map(|turn| plan.next(pace, 2 * turn + 1, drawer));
     turns.filter_map(|turn| if let Turn::Run(drawn) = turn { Some(*drawn) } else { None }).collect()
 }
 
