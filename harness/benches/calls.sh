@@ -57,4 +57,4 @@ done
 compare "redis, redis-benchmark in a role" bench of_role redis \
     'redis-benchmark -h db -t get -n 40000 -c 10 --csv | tail -n 1 | cut -d \" -f 4'
 compare "postgres, pgbench in a role" bench of_role postgres \
-    "echo 'SELECT 1 WHERE 2 > 1' | pgbench -h db -U postgres -n -f - -c 10 -T $seconds | sed -n 's/^tps = //p'"
+    "echo 'SELECT 1 WHERE 2 > 1' | pgbench -h db -U postgres -n -f - -c 10 -T $seconds postgres | sed -n 's/^tps = //p'"

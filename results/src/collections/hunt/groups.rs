@@ -3,6 +3,8 @@
 //! A group decides only what is listed together and what is shrunk. Each finding keeps its fingerprint and its files,
 //! and needs its own `[[known]]` entry.
 
+use checkers::internal::{AnomalyFacts, System};
+
 use super::{Finding, Hunt};
 use crate::judgement::kind::FailureKind;
 use crate::record::limits::Limit;
@@ -61,7 +63,7 @@ impl Hunt {
             let companions = peers.clone().filter(|(_, other)| self.goes_with(finding, other));
             let companion = companions.rev().max_by_key(|(_, other)| other.count);
             let namesakes =
-                peers.filter(|(_, other)| is_same_anomaly(finding, other) && other.count >= finding.count);
+                peers.filter(|(_, other)| is_alike(finding, other) && other.count >= finding.count);
             let namesake = namesakes.rev().max_by_key(|(_, other)| other.count);
             // The most frequent of its runs can still go with another workload.
             let is_main =
@@ -101,10 +103,17 @@ impl Hunt {
     }
 }
 
-/// The runs of two workloads never meet.
-fn is_same_anomaly(finding: &Finding, other: &Finding) -> bool {
+/// The runs of two workloads never meet, and each has its own name for a lost write.
+fn is_alike(finding: &Finding, other: &Finding) -> bool {
     let are_plain = finding.apart_from.is_none() && other.apart_from.is_none();
-    are_plain && finding.kind() == FailureKind::Anomaly && finding.name() == other.name()
+    let are_anomalies = finding.kind() == FailureKind::Anomaly && other.kind() == FailureKind::Anomaly;
+    are_plain && are_anomalies && usual_cause(finding) == usual_cause(other)
+}
+
+/// Returns what the registry advises to check, or else the name of the anomaly.
+fn usual_cause(finding: &Finding) -> &str {
+    let system = System { has_replicas: true, has_disk: true };
+    AnomalyFacts::of(finding.name()).map_or(finding.name(), |facts| facts.advice(system))
 }
 
 /// The lowest stands for its group. What clients have seen says most.

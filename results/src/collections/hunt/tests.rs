@@ -131,6 +131,7 @@ fn failures_that_occur_together_are_one_finding_under_their_anomaly() {
         [(&[invariant], 20), (&[invariant, lost], 5), (&[invariant, reused], 1), (&[invariant, crash], 3)];
     assert_eq!(groups(&runs), [[lost, invariant, reused, crash]]);
     assert_eq!(groups(&[(&[reused], 1), (&["token-reused: locks"], 1)]).len(), 1);
+    assert_eq!(groups(&[(&[lost], 3), (&["lost-write: register"], 1)]).len(), 1);
 }
 
 #[test]
