@@ -70,6 +70,10 @@ impl Rewriter {
         })
     }
 
+    pub(super) fn incomplete_reply(&self) -> Vec<u8> {
+        self.replies.incomplete().to_vec()
+    }
+
     /// Replaces `bytes` with the replies that they complete.
     pub(super) fn rewrite_replies(&mut self, bytes: &mut Vec<u8>, port_for: PortFor<'_>) -> io::Result<()> {
         self.replies.push(bytes);

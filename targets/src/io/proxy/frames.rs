@@ -74,6 +74,11 @@ impl Frames {
         self.bytes.extend_from_slice(bytes);
     }
 
+    /// Returns the bytes of the frame that is not complete.
+    pub(super) fn incomplete(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// Passes each complete frame to `handle` and removes it.
     pub(super) fn drain(&mut self, mut handle: impl FnMut(&Frame<'_>) -> io::Result<()>) -> io::Result<()> {
         let mut rest = self.bytes.as_slice();

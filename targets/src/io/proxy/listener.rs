@@ -138,15 +138,22 @@ impl Route {
         };
         let replies = async {
             let mut reply = Vec::with_capacity(MAX_MESSAGE);
-            while from_server.read_buf(&mut reply).await? > 0 {
+            let ended = loop {
+                let read = from_server.read_buf(&mut reply).await;
+                if !matches!(read, Ok(1..)) {
+                    break read.map(drop);
+                }
                 if let Some(rewriter) = &rewriter {
                     let port_for = |address: &str| listen(&self.caller, address, self.announcements);
                     lock(rewriter).rewrite_replies(&mut reply, &port_for)?;
                 }
                 to_program.write_all(&reply).await?;
                 reply.clear();
-            }
-            Ok(())
+            };
+            // Without the proxy, a library would have this part, and might keep it for its next connection.
+            let part = rewriter.as_ref().map(|rewriter| lock(rewriter).incomplete_reply());
+            to_program.write_all(&part.unwrap_or_default()).await?;
+            ended
         };
         tokio::select! {
             Err(error) = requests => Err(error),
@@ -158,6 +165,20 @@ impl Route {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_program_gets_the_beginning_of_a_reply_that_is_cut_off() {
+        let server = TcpListener::bind((HOST, 0)).await.unwrap();
+        let address = server.local_addr().unwrap().to_string();
+        let caller =
+            Caller { proxy: Arc::new(Proxy::new(Vec::new()).with_listeners(str::to_owned)), client: 0 };
+        let port = listen(&caller, &address, Announcements::Redis).unwrap();
+        let mut program = TcpStream::connect((HOST, port)).await.unwrap();
+        server.accept().await.unwrap().0.write_all(b"+OK\r\n*2\r\n:1").await.unwrap();
+        let mut received = String::new();
+        program.read_to_string(&mut received).await.unwrap();
+        assert_eq!(received, "+OK\r\n*2\r\n:1");
+    }
 
     #[test]
     fn a_port_is_opened_again_after_its_runtime_has_ended() {
