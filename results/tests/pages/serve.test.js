@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import {spawn} from "node:child_process";
 import {once} from "node:events";
-import {copyFileSync, mkdirSync, readFileSync, renameSync, writeFileSync} from "node:fs";
+import {copyFileSync, mkdirSync, readFileSync, readdirSync, renameSync, writeFileSync} from "node:fs";
 import {dirname, join} from "node:path";
 import {test} from "node:test";
 
@@ -208,11 +208,24 @@ test("a hunt is listed, and its page leads to the report of its finding", LIMIT,
   const page = await open(t, (await serve(t, root)).address, {hash: "#hunts"});
   await assertAccessible(page);
   await page.getByRole("link", {name: /^hunt-raft-kv-/}).click();
-  await page.getByRole("heading", {name: "lost: set"}).waitFor();
-  assert.match(await page.innerText("#tested tr:has-text('disk:lose-unsynced')"), /1 failed/);
+  await page.getByRole("heading", {name: /acknowledged data was lost$/}).waitFor();
+  assert.match(await page.innerText("#tested tr:has-text('disk:lose-unsynced')"), /1 run failed/);
   await assertAccessible(page);
   await page.getByRole("link", {name: "Open report"}).first().click();
   await page.getByRole("heading", {name: /^Broken invariant.*Lost set element/}).first().waitFor();
+
+  // The filter needs a second finding, and a real one would take a longer hunt.
+  const folder = join(root, readdirSync(root).find(name => name.startsWith("hunt-")));
+  const stored = JSON.parse(readFileSync(join(folder, "hunt.json"), "utf8"));
+  stored.findings.push({...stored.findings[0], fingerprint: "assertion: stock", title: "Oversold", folder: null, seen_with: {}});
+  writeFileSync(join(folder, "hunt.json"), JSON.stringify(stored));
+  const merged = join(scratch(), "merged");
+  assert.equal(stormglass(["merge", folder, "--out", merged], {env: {...process.env, GITHUB_STEP_SUMMARY: ""}}).status, 1);
+  const both = await open(t, join(merged, "index.html"));
+  const titles = () => both.locator("#findings h3:visible").allInnerTexts();
+  assert.equal((await titles()).length, 2);
+  await both.getByRole("searchbox").fill("STOCK");
+  assert.deepEqual(await titles(), ["Oversold"]);
 });
 
 test("the list names a simulation and its seeded bug, and finds them", LIMIT, async t => {
