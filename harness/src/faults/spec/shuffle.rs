@@ -19,6 +19,7 @@ pub(super) fn parse(deeds: Option<&str>, failover_ms: Option<u64>) -> Result<Shu
         failover_ms: failover_ms.unwrap_or(DEFAULT_FAILOVER_MS),
         may: deeds.into_iter().flat_map(|deeds| deeds.split('+')).map(named).collect::<Result<_, _>>()?,
         draws: true,
+        themes: true,
         ..Shuffle::default()
     })
 }

@@ -92,6 +92,27 @@ fn events_are_replayed_across_versions() {
 }
 
 #[test]
+fn a_stored_shuffle_draws_the_moves_that_it_had() {
+    let Some(samples) = FOURTH.supported_samples() else { return };
+    if !is_installed("python3") {
+        return skip_missing("python3");
+    }
+    let moves = |run: &Path| {
+        let history = fs::read_to_string(run.join("history.jsonl")).unwrap();
+        let mut events = history.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        events.find(|event| event["f"] == "moves").unwrap()["value"].take()
+    };
+    let project = copy_of(&samples.join("simulated/python"));
+    let stored = samples.join("runs/shuffle");
+    let line = format!(
+        "run target.toml -n 3 -c 2 -r 100 -t 400ms --seed 1 --schedule {}/schedule.json",
+        stored.display()
+    );
+    let _ = finish(command(&project, &line)).without_violation();
+    assert_eq!(moves(&project.path().join("runs/latest")), moves(&stored));
+}
+
+#[test]
 fn a_program_for_maelstrom_runs() {
     if let Some(samples) = THIRD.supported_samples() {
         let dir = tempfile::tempdir().unwrap();

@@ -149,6 +149,7 @@ impl Shuffler {
     pub fn end_step(&mut self, now: u64, server: usize) -> Vec<Move> {
         let Some(step) = self.steps.end(now, server) else {
             self.outgoing.clear();
+            self.is_timer_step = false;
             return Vec::new();
         };
         self.is_timer_step = step.cause == Cause::Timer;

@@ -81,7 +81,7 @@ pub(super) struct Policy {
     seed: u64,
     stream: Stream,
     temper: Temper,
-    theme: Theme,
+    theme: Option<Theme>,
     reactions: Vec<Reaction>,
     /// Replaces the first reaction when a server leads.
     with_leader: Option<Reaction>,
@@ -107,7 +107,7 @@ impl Policy {
             seed: stream.bits(),
             temper: Temper::draw(settings, &mut stream),
             stream,
-            theme: Theme::new(settings, seed),
+            theme: settings.themes.then(|| Theme::new(settings, seed)),
             reactions,
             with_leader,
             credit: 1,
@@ -121,11 +121,11 @@ impl Policy {
     }
 
     pub(super) fn draw(&mut self, occasion: &Occasion<'_>) -> Vec<Move> {
-        if let Some(first) = self.with_leader.take_if(|_| !occasion.is_leaderless) {
+        if let Some(first) = self.with_leader.take_if(|_| self.theme.is_none() || !occasion.is_leaderless) {
             self.reactions[0] = first;
         }
-        let mut moves = self.theme.draw(occasion);
-        if self.theme.is_alone(occasion) {
+        let mut moves = self.theme.as_mut().map(|theme| theme.draw(occasion)).unwrap_or_default();
+        if self.theme.as_ref().is_some_and(|theme| theme.is_alone(occasion)) {
             return moves;
         }
         let rarity = 1.0 / (1.0 + occasion.step.recent);

@@ -30,6 +30,9 @@ pub struct Shuffle {
     /// Whether it draws moves from the run's seed, besides the written ones.
     #[serde(default)]
     pub draws: bool,
+    /// Whether the drawn moves can go by timers. A schedule of 0.4.0 lacks it, and so draws the moves that it had.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub themes: bool,
     /// The written moves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<Move>,

@@ -7,7 +7,14 @@ const SERVERS: usize = 3;
 type Fate = Result<u64, &'static str>;
 
 fn settings(may: &[Deed]) -> Shuffle {
-    Shuffle { failover_ms: 100, may: may.to_vec(), latency_us: 5000, draws: true, ..Shuffle::default() }
+    Shuffle {
+        failover_ms: 100,
+        may: may.to_vec(),
+        latency_us: 5000,
+        draws: true,
+        themes: true,
+        ..Shuffle::default()
+    }
 }
 
 /// Lets the servers send in turn. Returns the fate of each message with its link, and the moves.
