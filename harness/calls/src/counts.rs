@@ -51,6 +51,11 @@ impl Counts {
         }
     }
 
+    /// Returns the name under which a call would be listed now.
+    pub(crate) fn name(&self, ends: &Ends, call: &str) -> String {
+        Routes::among(self.0.get(ends).into_iter().flat_map(BTreeMap::keys)).without_values(call)
+    }
+
     /// Returns the counts, in which routes that differ only in a value are one.
     pub(crate) fn listed(&self) -> Vec<CallCount> {
         let mut all = Vec::new();

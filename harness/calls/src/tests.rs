@@ -177,13 +177,14 @@ fn a_route_is_named_without_its_values() {
         ("/api/v1/users/alice/reset-password", "/api/v1/users/*/reset-password"),
         ("/bot12:AAF/sendMessage", "/*/sendMessage"),
         ("/hook/XqTZpLmWvB/qwhdkslapeoritmcnv", "/hook/*/*"),
+        ("/v1/kv/app/alice", "/v1/kv/*/*"),
         ("/Token/hunter;session=1", "/Token/*"),
         ("http://admin:hunter@shop/cart/", "/cart/"),
     ] {
         assert_eq!(names(Opening::Seen, &requests([path.to_owned()])), [format!("GET {expected}")]);
     }
-    let pages = ('a'..='r').map(|letter| format!("/wiki/page{letter}/edit"));
-    assert_eq!(names(Opening::Seen, &requests(pages)), ["GET /wiki/*/edit"]);
+    let pages = ('a'..='r').map(|letter| format!("/wiki/owner{letter}/page{letter}/edit"));
+    assert_eq!(names(Opening::Seen, &requests(pages)), ["GET /wiki/*/*/edit"]);
 }
 
 #[test]

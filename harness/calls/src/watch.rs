@@ -166,7 +166,7 @@ impl State {
     /// Returns the gate of the step's trap, unless it is gone or has another call.
     pub(crate) fn catch(&mut self, step: u64, caught: Caught) -> Option<Gate> {
         let armed = self.traps.get_mut(&step).filter(|armed| armed.caught.is_none())?;
-        armed.caught = Some(caught);
+        armed.caught = Some(Caught { call: self.counts.name(&caught.ends, &caught.call), ..caught });
         Some(armed.gate.clone())
     }
 }

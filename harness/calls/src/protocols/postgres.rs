@@ -68,6 +68,8 @@ pub(super) struct Postgres {
     /// The answer to a request for TLS is one byte.
     awaits_tls_answer: bool,
     unanswered: usize,
+    /// The type of the latest request.
+    last_request: u8,
     prepared: BTreeMap<Vec<u8>, String>,
     /// A statement that was parsed, and not bound yet.
     unbound: Option<String>,
@@ -170,6 +172,11 @@ impl Protocol for Postgres {
             let name = self.name(kind, &message[HEADER_BYTES..]);
             calls.extend(name.map(|name| Call { name, start, answers_ahead: self.unanswered }));
             self.unanswered += usize::from(matches!(kind, b'Q' | b'S' | b'F'));
+            // The server ignores a `Sync` between `COPY FROM` and its data.
+            if self.last_request == b'S' && matches!(kind, b'd' | b'c' | b'f') {
+                self.unanswered = self.unanswered.saturating_sub(1);
+            }
+            self.last_request = kind;
             // A statement that is bound at once begins where it is parsed.
             if self.unbound.is_none() {
                 start = input.at;
@@ -195,5 +202,20 @@ impl Protocol for Postgres {
             self.answers.kept.clear();
         }
         Some(ends)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_with_two_syncs_has_one_answer() {
+        let mut postgres = Postgres::default();
+        for kind in *b"ESdcS" {
+            postgres.requests(&[kind, 0, 0, 0, 4]).unwrap();
+        }
+        postgres.answers(b"Z\0\0\0\x05I").unwrap();
+        assert_eq!(postgres.requests(b"Q\0\0\0\x05\0").unwrap()[0].answers_ahead, 0);
     }
 }

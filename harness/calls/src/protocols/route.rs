@@ -13,8 +13,9 @@ const MIN_CAMEL_WORD_BYTES: usize = 2;
 /// A place in a path that has more different words holds a value.
 const MAX_WORDS_AT_PLACE: usize = 12;
 /// A value follows these words, as it follows a plural.
-const BEFORE_VALUES: [&str; 9] =
-    ["auth", "id", "key", "kv", "password", "secret", "session", "token", "user"];
+const BEFORE_VALUES: [&str; 6] = ["auth", "id", "password", "session", "token", "user"];
+/// All that follows these words is a key, which can have slashes.
+const BEFORE_KEYS: [&str; 5] = ["key", "keys", "kv", "secret", "secrets"];
 
 pub(super) fn of_target(target: &str) -> String {
     let path = target.split(['?', '#', ';']).next().unwrap_or_default();
@@ -22,10 +23,13 @@ pub(super) fn of_target(target: &str) -> String {
     let path = path.split_once("://").filter(|_| !path.starts_with('/')).map_or(path, |(_, rest)| rest);
     let mut route = String::new();
     let mut previous = "";
+    let mut is_in_key = false;
     for segment in path.split('/').skip(1).take(MAX_SEGMENTS) {
         let is_id =
             previous.ends_with('s') || BEFORE_VALUES.iter().any(|it| it.eq_ignore_ascii_case(previous));
-        let is_kept = segment.is_empty() || is_version(segment) || is_plain(segment) && !is_id;
+        is_in_key |= BEFORE_KEYS.iter().any(|it| it.eq_ignore_ascii_case(previous));
+        let is_word = is_version(segment) || is_plain(segment) && !is_id;
+        let is_kept = segment.is_empty() || is_word && !is_in_key;
         previous = if is_kept { segment } else { VALUE };
         route.push('/');
         route.push_str(previous);
@@ -47,30 +51,43 @@ fn is_plain(segment: &str) -> bool {
     segment.len() <= MAX_SEGMENT_BYTES && segment.split(['-', '_', '.']).all(is_camel_case)
 }
 
-/// The words that follow each beginning of a route.
-pub(crate) struct Routes<'a>(BTreeMap<&'a str, BTreeSet<&'a str>>);
+/// The beginnings of routes that a value follows.
+pub(crate) struct Routes(BTreeSet<String>);
 
-/// Returns each segment of a call's route, with the text before it. Other calls have none.
-fn segments(call: &str) -> impl Iterator<Item = (&str, &str)> {
-    let is_route = call.split_once(' ').is_some_and(|(_, route)| route.starts_with('/'));
-    let slashes = call.match_indices('/').filter(move |_| is_route);
-    slashes.map(|(at, _)| (&call[..at], call[at + 1..].split('/').next().unwrap_or_default()))
+/// Returns the method of a call with its space, and the segments of its route. Other calls have no segments.
+fn parts(call: &str) -> (&str, Vec<&str>) {
+    match call.split_once(' ').and_then(|(method, route)| Some((method, route.strip_prefix('/')?))) {
+        Some((method, route)) => (&call[..=method.len()], route.split('/').collect()),
+        None => (call, Vec::new()),
+    }
 }
 
-impl<'a> Routes<'a> {
-    pub(crate) fn among(calls: impl Iterator<Item = &'a String>) -> Self {
-        let mut words = BTreeMap::<_, BTreeSet<_>>::new();
-        for (before, segment) in calls.flat_map(|call| segments(call)) {
-            words.entry(before).or_default().insert(segment);
+impl Routes {
+    pub(crate) fn among<'a>(calls: impl Iterator<Item = &'a String>) -> Self {
+        let calls = Vec::from_iter(calls.map(|call| parts(call)));
+        let mut routes = Routes(BTreeSet::new());
+        // From the left, so that the words after different values count together.
+        for place in 0..MAX_SEGMENTS {
+            let mut words = BTreeMap::<_, BTreeSet<_>>::new();
+            for (method, segments) in calls.iter().filter(|(_, segments)| place < segments.len()) {
+                words.entry(routes.join(method, &segments[..place])).or_default().insert(segments[place]);
+            }
+            words.retain(|_, words| words.len() > MAX_WORDS_AT_PLACE);
+            routes.0.extend(words.into_keys());
         }
-        Routes(words)
+        routes
     }
 
     /// Returns the name of a call, with a star also for the words that have turned out to be values.
     pub(crate) fn without_values(&self, call: &str) -> String {
-        let mut name = segments(call).next().map_or(call, |(method, _)| method).to_owned();
-        for (before, segment) in segments(call) {
-            let is_value = self.0.get(before).is_some_and(|words| words.len() > MAX_WORDS_AT_PLACE);
+        let (method, segments) = parts(call);
+        self.join(method, &segments)
+    }
+
+    fn join(&self, method: &str, segments: &[&str]) -> String {
+        let mut name = method.to_owned();
+        for segment in segments {
+            let is_value = self.0.contains(&name);
             name.push('/');
             name.push_str(if is_value { VALUE } else { segment });
         }
