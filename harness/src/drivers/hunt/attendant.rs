@@ -64,7 +64,8 @@ pub(super) struct RunAttendant<'a> {
     may_wait: MayWait,
     pub(super) first_run: Option<&'a FirstRun>,
     mailbox: Option<Mailbox>,
-    is_granted: bool,
+    /// Up to when its longer wait is counted, once it has one.
+    counted_until: Option<Instant>,
     /// When the run must have ended, once it was asked to end its load.
     due: Option<Instant>,
     signalled_at: Option<Instant>,
@@ -88,7 +89,7 @@ impl<'a> RunAttendant<'a> {
             may_wait,
             first_run: None,
             mailbox: None,
-            is_granted: false,
+            counted_until: None,
             due: None,
             signalled_at: None,
             is_overdue: false,
@@ -107,7 +108,11 @@ impl<'a> RunAttendant<'a> {
     }
 
     fn answer(&mut self, root: &Path) {
-        let Some(mailbox) = self.mailbox.as_ref().filter(|_| !self.is_granted) else { return };
+        if let Some(until) = &mut self.counted_until {
+            let before = std::mem::replace(until, Instant::now());
+            return self.share.note_waiting(before.elapsed());
+        }
+        let Some(mailbox) = &self.mailbox else { return };
         let Some(awaited) = mailbox.request() else { return };
         if self.may_wait == MayWait::OnceServed && has_served(root) {
             self.may_wait = MayWait::Yes;
@@ -116,7 +121,7 @@ impl<'a> RunAttendant<'a> {
             mailbox.refuse();
         } else if self.share.try_alone() {
             mailbox.grant();
-            self.is_granted = true;
+            self.counted_until = Some(Instant::now());
         }
     }
 

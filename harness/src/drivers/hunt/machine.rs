@@ -2,6 +2,12 @@
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// Once a wait has met a full machine for this long, no further run starts.
+const MAX_CROWDED: Duration = Duration::from_secs(15);
+/// A wait counts if the machine was full for at most this many times as long as it was not.
+const CROWDED_PER_QUIET: u32 = 2;
 
 #[derive(Default)]
 pub(super) struct Machine {
@@ -17,13 +23,13 @@ struct Users {
     tickets: u64,
     /// Whether the machine has idle time, so that no run can be starved. That is as good as being alone for a wait.
     is_calm: bool,
-    /// The runs in the queue that apply a load in their turn, and so must really be alone.
-    repeating: usize,
+    /// The runs in the queue for which idle time is not enough.
+    holding: usize,
 }
 
 impl Users {
     fn admits_runs(&self) -> bool {
-        self.queue.is_empty() || self.is_calm && self.repeating == 0
+        self.queue.is_empty() || self.is_calm && self.holding == 0
     }
 
     fn is_turn_of(&self, ticket: u64) -> bool {
@@ -35,7 +41,10 @@ impl Users {
 pub(super) struct Share<'a> {
     machine: &'a Machine,
     ticket: Option<u64>,
-    is_repeating: bool,
+    holds_others: bool,
+    /// How much of its longer wait had idle time or no other run, and how much had neither.
+    quiet: Duration,
+    crowded: Duration,
 }
 
 impl Machine {
@@ -43,7 +52,13 @@ impl Machine {
     pub(super) fn share(&self) -> Share<'_> {
         let waited = self.changed.wait_while(self.users(), |users| !users.admits_runs());
         waited.unwrap_or_else(PoisonError::into_inner).sharing += 1;
-        Share { machine: self, ticket: None, is_repeating: false }
+        Share {
+            machine: self,
+            ticket: None,
+            holds_others: false,
+            quiet: Duration::ZERO,
+            crowded: Duration::ZERO,
+        }
     }
 
     pub(super) fn admits_runs(&self) -> bool {
@@ -68,10 +83,31 @@ impl Share<'_> {
         users.is_calm || users.is_turn_of(ticket)
     }
 
+    /// Notes that a longer wait has gone on for this long since the last call.
+    pub(super) fn note_waiting(&mut self, time: Duration) {
+        if self.try_alone() {
+            self.quiet += time;
+        } else {
+            self.crowded += time;
+        }
+        if self.crowded >= MAX_CROWDED {
+            self.hold_others();
+        }
+    }
+
+    /// Returns whether other runs may have starved this one in its longer wait.
+    pub(super) fn was_crowded(&self) -> bool {
+        self.crowded > self.quiet * CROWDED_PER_QUIET
+    }
+
+    fn hold_others(&mut self) {
+        let held_already = std::mem::replace(&mut self.holds_others, true);
+        self.machine.users().holding += usize::from(!held_already);
+    }
+
     pub(super) fn await_alone(&mut self) {
         let ticket = self.join_queue();
-        let was_repeating = std::mem::replace(&mut self.is_repeating, true);
-        self.machine.users().repeating += usize::from(!was_repeating);
+        self.hold_others();
         drop(self.machine.changed.wait_while(self.machine.users(), |users| !users.is_turn_of(ticket)));
     }
 
@@ -91,7 +127,7 @@ impl Share<'_> {
 impl Drop for Share<'_> {
     fn drop(&mut self) {
         let mut users = self.machine.users();
-        users.repeating -= usize::from(self.is_repeating);
+        users.holding -= usize::from(self.holds_others);
         match self.ticket {
             Some(own) => users.queue.retain(|ticket| *ticket != own),
             None => users.sharing -= 1,
@@ -112,6 +148,23 @@ mod tests {
         assert!(waiting.try_alone() && machine.admits_runs());
         machine.set_calm(false);
         assert!(!machine.admits_runs());
+    }
+
+    #[test]
+    fn a_wait_on_a_machine_that_has_become_full_holds_further_runs_and_counts_only_after_a_quiet_time() {
+        let machine = Machine::default();
+        let [mut waiting, _busy] = [(); 2].map(|()| machine.share());
+        machine.set_calm(true);
+        waiting.note_waiting(Duration::from_secs(1));
+        machine.set_calm(false);
+        waiting.note_waiting(MAX_CROWDED);
+        assert!(waiting.was_crowded());
+        machine.set_calm(true);
+        assert!(!machine.admits_runs());
+        waiting.note_waiting(MAX_CROWDED);
+        assert!(!waiting.was_crowded());
+        drop(waiting);
+        assert!(machine.admits_runs());
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Follows up a failure that rests on a wait, because the hunt itself may have overloaded the system.
 //!
 //! A real run has usually waited longer already, alone. A simulated run is performed again with that wait, and is the
-//! same run up to there. Only a failure that had no longer wait is looked for in a fresh run. `Weight::of` says what
-//! each result means.
+//! same run up to there. Only a failure that had no longer wait, or had it on a full machine, is looked for in a fresh
+//! run. `Weight::of` says what each result means.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -141,7 +141,7 @@ impl SecondLook {
         share: &mut Share<'_>,
     ) -> Look {
         let late = || first.failures.iter().filter(|it| it.rests_on_wait);
-        let has_waited = !first.longer_waits.is_empty();
+        let has_waited = !first.longer_waits.is_empty() && !share.was_crowded();
         // Containers that have other users get no further fault once they fail to recover.
         if scenario.args.containers.is_shared() {
             return FollowUp::Needless.into();
