@@ -10,7 +10,7 @@ pub struct System {
 }
 
 /// Words that follow `check`. Each pair has those for a system without a disk, and those for one with a disk.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Advice {
     alone: [&'static str; 2],
     replicated: [&'static str; 2],

@@ -87,6 +87,11 @@ impl AnomalyFacts {
         self.advice.fitting(system)
     }
 
+    /// Returns whether the same mistakes usually lead to both anomalies.
+    pub fn has_usual_cause_of(&self, other: &AnomalyFacts) -> bool {
+        self.advice == other.advice
+    }
+
     const fn shown_as(self, picture: Picture) -> Self {
         AnomalyFacts { picture, ..self }
     }

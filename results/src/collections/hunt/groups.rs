@@ -3,7 +3,7 @@
 //! A group decides only what is listed together and what is shrunk. Each finding keeps its fingerprint and its files,
 //! and needs its own `[[known]]` entry.
 
-use checkers::internal::{AnomalyFacts, System};
+use checkers::internal::AnomalyFacts;
 
 use super::{Finding, Hunt};
 use crate::judgement::kind::FailureKind;
@@ -107,13 +107,11 @@ impl Hunt {
 fn is_alike(finding: &Finding, other: &Finding) -> bool {
     let are_plain = finding.apart_from.is_none() && other.apart_from.is_none();
     let are_anomalies = finding.kind() == FailureKind::Anomaly && other.kind() == FailureKind::Anomaly;
-    are_plain && are_anomalies && usual_cause(finding) == usual_cause(other)
-}
-
-/// Returns what the registry advises to check, or else the name of the anomaly.
-fn usual_cause(finding: &Finding) -> &str {
-    let system = System { has_replicas: true, has_disk: true };
-    AnomalyFacts::of(finding.name()).map_or(finding.name(), |facts| facts.advice(system))
+    let have_one_cause = match AnomalyFacts::of(finding.name()).zip(AnomalyFacts::of(other.name())) {
+        Some((facts, other)) => facts.has_usual_cause_of(other),
+        None => finding.name() == other.name(),
+    };
+    are_plain && are_anomalies && have_one_cause
 }
 
 /// The lowest stands for its group. What clients have seen says most.
