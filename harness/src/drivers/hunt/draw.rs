@@ -397,9 +397,9 @@ impl Drawer<'_> {
         style: Style,
         random: &mut ChaCha8Rng,
     ) {
-        let Measured { overhead_seconds, operations_per_second, latency_seconds, .. } = self.measured;
+        let Measured { overhead_seconds, latency_seconds, .. } = self.measured;
         let own_speed = scenario.args.workload.as_ref().and_then(|name| self.speeds.get(name));
-        let capacity = own_speed.copied().unwrap_or(operations_per_second);
+        let capacity = own_speed.copied().unwrap_or(self.capacity());
         let (is_simulated, args) = (scenario.repeats_exactly(), &mut scenario.args);
         let failover = self.failover_seconds();
         let is_classic = matches!(style, Style::Classic(_) | Style::Rapid);

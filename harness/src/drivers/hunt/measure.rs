@@ -13,8 +13,16 @@ const LONG_FAULT: Duration = Duration::from_secs(40);
 /// A slow service gets a longer load, so that its run counts as tested.
 pub(super) const MIN_OPERATIONS: u64 = 40;
 const MARGIN: Duration = Duration::from_millis(500);
+/// In operations per second: what a system is expected to serve if it has kept up with less.
+const LIKELY_CAPACITY: f64 = 200.0;
 
 impl Drawer<'_> {
+    /// Returns the operations per second that the system can serve.
+    pub(super) fn capacity(&self) -> f64 {
+        let seen = self.measured.operations_per_second;
+        if self.measured.could_be_faster { seen.max(LIKELY_CAPACITY) } else { seen }
+    }
+
     /// Returns whether a start is too slow to spend on measuring alone. The first run then has trials too, and the load
     /// before them gives the speed.
     pub(super) fn measures_before_trials(&self) -> bool {

@@ -232,6 +232,8 @@ pub(crate) fn hunt(
         saved: began,
         has_first: false,
     };
+    // The plan of a resumed hunt has all faults again.
+    hunter.hunt.spent_faults.clear();
     let ended = hunter.run();
     hunter.display.stop();
     hunter.hunt.findings.iter().for_each(|finding| folder::update_rate(&hunter, finding));

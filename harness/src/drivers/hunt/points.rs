@@ -148,7 +148,7 @@ impl Points {
         self.recordings += 1;
         let at = (surest_workload(drawer.menu) + self.recordings) % workloads.len();
         let options = drawer.options(&workloads[at].1, Keys::Any, random);
-        let rate = (drawer.measured.operations_per_second / 2.0).clamp(5.0, 1000.0).round();
+        let rate = (drawer.capacity() / 2.0).clamp(5.0, 1000.0).round();
         Recording { workload: at, options, rate }.scenario(seed, drawer, random)
     }
 

@@ -351,6 +351,9 @@ fn cannot_start(purpose: Purpose, sample: &Sample) -> bool {
     purpose == Purpose::Throughput && !sample.tested.has_reached_system()
 }
 
+/// A system that has served this share of a rate was not at its limit. Clients that start take the rest.
+const KEPT_UP: f64 = 0.6;
+
 fn note_speed(hunt: &mut Hunt, purpose: Purpose, drawn: &Drawn, Ended { sample, seconds, .. }: &Ended) {
     let activity = &sample.activity;
     let known = hunt.measured.unwrap_or_default();
@@ -369,7 +372,9 @@ fn note_speed(hunt: &mut Hunt, purpose: Purpose, drawn: &Drawn, Ended { sample, 
                 if has_faults { overhead.min(overhead_of(activity.start_seconds)) } else { overhead };
             let isolates =
                 drawn.scenario.steps().first().is_some_and(|step| step.fault.depends_on_primaries());
+            let rate = drawn.scenario.args.rate;
             hunt.measured = Some(Measured {
+                could_be_faster: has_faults && rate > 0.0 && activity.operations_per_second >= KEPT_UP * rate,
                 failover_seconds: known.failover_seconds.or(activity.failover_seconds.filter(|_| isolates)),
                 overhead_seconds: overhead.max(0.0),
                 start_seconds: activity.start_seconds,

@@ -175,6 +175,8 @@ pub struct Measured {
     pub cores_per_run: f64,
     /// Without faults, and up to the rate of the first run.
     pub operations_per_second: f64,
+    /// Whether that rate was a low one, and the system kept up with it.
+    pub could_be_faster: bool,
     /// The 99th percentile in that run.
     pub latency_seconds: f64,
     /// The time until the system served again after it lost a node, if it did.
@@ -489,11 +491,12 @@ impl Hunt {
 
     /// Returns the measurements as a sentence.
     pub fn speed(&self) -> Option<String> {
-        let Measured { operations_per_second: rate, failover_seconds: failover, .. } =
+        let Measured { operations_per_second: rate, failover_seconds: failover, could_be_faster, .. } =
             self.measured.filter(|it| it.operations_per_second > 0.0)?;
         let failover =
             failover.map_or("no failover seen".to_owned(), |time| format!("failover in {time:.2} s"));
-        Some(format!("{rate:.0} operations/s without faults; {failover}"))
+        let bound = if could_be_faster { "at least " } else { "" };
+        Some(format!("{bound}{rate:.0} operations/s without faults; {failover}"))
     }
 }
 

@@ -12,6 +12,7 @@ const FAST: Measured = Measured {
     start_seconds: 0.0,
     cores_per_run: 1.0,
     operations_per_second: 5000.0,
+    could_be_faster: false,
     latency_seconds: 0.002,
     failover_seconds: Some(0.5),
 };
@@ -20,6 +21,7 @@ const SLOW: Measured = Measured {
     start_seconds: 50.0,
     cores_per_run: 1.0,
     operations_per_second: 0.5,
+    could_be_faster: false,
     latency_seconds: 3.0,
     failover_seconds: Some(30.0),
 };

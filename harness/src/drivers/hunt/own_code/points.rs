@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use calls::{CallPoint, Prelude, Stage};
 use network::CLIENTS;
-use results::internal::Hunt;
+use results::internal::{Hunt, Purpose};
 
 use crate::drivers::failure_search::sample::Sample;
 use crate::engine::plan::Plan;
@@ -91,6 +91,12 @@ impl CallPoints {
 
     pub(super) fn note(&mut self, plan: &Plan, workload: &str, sample: Option<&Sample>, hunt: &mut Hunt) {
         if !plan.schedule.watches_calls() {
+            return;
+        }
+        // A run that has failed early does not show that the workload makes no calls.
+        let has_counted =
+            sample.is_some_and(|it| !it.calls.network.is_empty() || it.tested.counts_for(Purpose::Verdict));
+        if !has_counted && !self.has_watched(workload) {
             return;
         }
         let known = self.0.entry(workload.to_owned()).or_default();

@@ -13,7 +13,7 @@ use crate::drivers::failure_search::moment::Moment;
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::varieties::variety;
 use crate::engine::plan::Plan;
-use crate::faults::Step;
+use crate::faults::{Fault, Step};
 
 /// In ms. A write that a fault loses can have been acknowledged this long before it.
 const JUST_BEFORE: u64 = 100;
@@ -117,7 +117,14 @@ impl Spent {
 
 fn hits_own_code(plan: &Plan, step: &Step, kind: &Kind) -> bool {
     let mut own_roles = plan.target.roles().iter().filter(|role| role.is_own);
-    step.acts_on_one_call() || own_roles.any(|role| kind.nodes.iter().any(|node| role.has(node)))
+    let hits_client = match &step.fault {
+        Fault::KillClient(_) | Fault::PauseClient(_) => true,
+        Fault::Partition { grudge: Some(partition), .. } => partition.lone_clients().is_some(),
+        _ => false,
+    };
+    hits_client
+        || step.acts_on_one_call()
+        || own_roles.any(|role| kind.nodes.iter().any(|node| role.has(node)))
 }
 
 /// Returns the last step that began while the system still behaved correctly.

@@ -100,3 +100,14 @@ fn a_fault_that_has_shown_its_finding_is_left_out_only_on_that_part() {
         );
     });
 }
+
+#[test]
+fn a_lost_run_does_not_end_the_trials_at_calls() {
+    with_plan("", "", |_, drawer| {
+        let mut plan = OwnCode::of(drawer.menu).unwrap();
+        for run in runs(&mut plan, drawer, Pace::Busy, 4) {
+            plan.note(&run, None, &mut Hunt::default());
+        }
+        assert!(first_steps(&mut plan, drawer).iter().any(Step::has_point));
+    });
+}
