@@ -274,7 +274,7 @@ impl Plan {
         let mut warnings = contact.warnings;
         warnings.extend(deployed.iter().flat_map(|deployed| deployed.options.differences()));
         let backend = match deployed {
-            Some(deployed) => backend::of_containers(deployed.options, &fault_plan),
+            Some(deployed) => backend::of_containers(deployed.options, &fault_plan, &cluster),
             None => backend::configure(
                 args,
                 backend_kind,

@@ -327,6 +327,12 @@ impl Programs {
         !state.pauses_ended && program.stop(cause)
     }
 
+    /// Lets programs be stopped again after [`end_pauses`](Self::end_pauses).
+    #[doc(hidden)]
+    pub fn allow_pauses(&self) {
+        self.state().pauses_ended = false;
+    }
+
     /// Resumes all programs and stops none again, so that their operations can finish.
     pub fn end_pauses(&self) {
         let mut state = self.state();

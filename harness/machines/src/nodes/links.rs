@@ -10,6 +10,8 @@ use serde_json::Value as Json;
 use targets::NodeAddress;
 use targets::proxy::Proxy;
 
+use super::inbox::Inbox;
+
 /// The conditions of each directed link, keyed by `(from, to)`. Links without an entry are healthy.
 pub type LinkConditions = BTreeMap<(String, String), Conditions>;
 
@@ -122,6 +124,12 @@ pub trait Links: Send + Sync {
     #[doc(hidden)]
     async fn order_calls(&self, _order: &Order) -> Vec<Report> {
         Vec::new()
+    }
+
+    /// Hands over the ports for the reports of workers, if the nodes had to know them before they were created.
+    #[doc(hidden)]
+    fn take_inboxes(&self) -> Option<Vec<Inbox>> {
+        None
     }
 
     /// Returns what performs a shuffle, if the backend sees whole messages.

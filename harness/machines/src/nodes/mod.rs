@@ -10,6 +10,7 @@
 //! | `kept`, `keep_task` | copies of new clusters, for later runs |
 //! | [`process`] | starts, signals and inspects a server process |
 //! | `host_names`, `user`, `log_relay` | the host name, the user and the log lines of a process |
+//! | `inbox` | where workers report their jobs |
 //! | `process_tree` | finds all processes of a server |
 //! | `proc_scan` | reads processes from `/proc` |
 //! | `throttle`, `limits` | restrict a server's running time, memory and open files |
@@ -23,6 +24,8 @@ mod disk;
 #[cfg(test)]
 pub(crate) mod fake;
 pub mod host_names;
+#[doc(hidden)]
+pub mod inbox;
 pub(crate) mod keep_task;
 pub mod kept;
 mod limits;

@@ -10,7 +10,7 @@ use targets::TargetOptions;
 use targets::adapter::Adapter;
 use targets::internal::maelstrom::{Maelstrom, Settings};
 
-use super::faults::{FaultPlan, containers};
+use super::faults::{ClusterInfo, FaultPlan, containers};
 use crate::engine::backend::{Backend, BackendKind, routed, simulated};
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
@@ -95,9 +95,16 @@ pub(super) fn configure(
     }
 }
 
-/// Completes the options of containers or pods with what the faults need.
-pub(super) fn of_containers(options: attached::Options, fault_plan: &FaultPlan) -> Backend {
-    Backend::Attached(attached::Options { needs: containers::needs(&fault_plan.schedule), ..options })
+/// Completes the options of containers or pods with what the run needs.
+pub(super) fn of_containers(
+    options: attached::Options,
+    fault_plan: &FaultPlan,
+    cluster: &ClusterInfo<'_>,
+) -> Backend {
+    Backend::Attached(attached::Options {
+        needs: containers::needs(&fault_plan.schedule, cluster),
+        ..options
+    })
 }
 
 fn local(args: &RunArgs, seed: u64, fault_plan: &FaultPlan, partitioned_clients: u32) -> LocalOptions {

@@ -93,7 +93,7 @@ pub(crate) fn execute(
         runner.with_definitions(&plan.fault_definitions.commands, plan.fault_definitions.upgrades.clone());
     let own_proxy = plan.proxy_for(cluster.addresses(), links.as_ref()).map(Arc::new);
     let runner = runner.with_proxy(own_proxy.as_ref());
-    let (jobs, load_runtime) = match JobReports::open(plan, &cluster, recorder) {
+    let (jobs, load_runtime) = match JobReports::open(plan, &cluster, links.as_ref(), recorder) {
         Ok(jobs) => (jobs, load_runtime),
         Err(error) => (None, Err(error)),
     };
@@ -364,6 +364,8 @@ impl Phases<'_> {
         }
 
         generators.verify().await.map_err(ExecuteError::Generator)?;
+        // The end of each set-up has ended the faults on client programs.
+        self.programs.allow_pauses();
         self.phase(phase::LOAD);
         self.progress.count_down(self.plan.time_limit);
         let mut generator: Box<dyn Generator> = generators.load(workload.generator(&workload_options));

@@ -8,13 +8,15 @@ pub(super) mod reference;
 
 use std::collections::{HashMap, HashSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use checkers::internal::{JobEvent, JobState};
 use machines::nodes::Cluster;
+use machines::nodes::inbox::{Inbox, Senders, VARIABLE};
+use machines::nodes::links::Links;
 use results::nemesis::events::{BrokenRuleEvent, WarningEvent};
 use results::text::{shorten, visible};
 use targets::NodeAddress;
@@ -22,7 +24,7 @@ use targets::internal::BrokenRule;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use workloads::Capability;
 
 use super::broken_rules::{BrokenRules, event_of};
@@ -33,8 +35,6 @@ use crate::recorder::Recorder;
 
 /// How long the connection of a worker that a fault has killed may take to close.
 const CLOSING_TIME: Duration = Duration::from_millis(100);
-/// The variable that tells a node's processes where to report.
-const VARIABLE: &str = "STORMGLASS_JOBS";
 /// The name in the history of a worker that a client program has started.
 const OF_CLIENTS: &str = "clients";
 /// The report of a broken rule has the user's message.
@@ -44,16 +44,9 @@ const MAX_QUOTED_CHARS: usize = 64;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// A job that has ended more often than this repeats for ever, which is no progress.
 const MAX_REPEATS: u32 = 5;
-/// Any port will do to ask the kernel for a route.
-const DISCARD_PORT: u16 = 9;
-
-/// Where the workers of one node report.
-struct Inbox {
-    node: String,
-    listener: std::net::TcpListener,
-    /// On an SSH host's network, other machines can reach the port too.
-    senders: Vec<IpAddr>,
-}
+/// A worker can report before its engine has announced the new address of its container.
+const SENDER_LIMIT: Duration = Duration::from_secs(20);
+const SENDER_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct JobReports {
     recorder: Arc<Recorder>,
@@ -85,13 +78,14 @@ impl JobReports {
     pub(super) fn open(
         plan: &Plan,
         cluster: &Cluster,
+        links: &dyn Links,
         recorder: &Arc<Recorder>,
     ) -> io::Result<Option<Arc<Self>>> {
         if !plan.workload.requires().contains(&Capability::Jobs) {
             return Ok(None);
         }
         let inboxes = if plan.backend.kind().capabilities().has_sockets() {
-            Inbox::open_all(cluster)?
+            open_inboxes(cluster, links)?
         } else {
             Vec::new()
         };
@@ -151,10 +145,10 @@ impl JobReports {
         let mut attempts = JoinSet::new();
         loop {
             match listener.accept().await {
-                Ok((stream, sender)) if inbox.senders.contains(&sender.ip()) => {
-                    attempts.spawn(Arc::clone(self).follow(stream, inbox.node.clone(), Arc::clone(runner)));
+                Ok((stream, sender)) => {
+                    let senders = Arc::clone(&inbox.senders);
+                    attempts.spawn(Arc::clone(self).follow(stream, sender.ip(), senders, Arc::clone(runner)));
                 }
-                Ok(_) => {}
                 Err(_) => sleep(ACCEPT_PAUSE).await,
             }
             while attempts.try_join_next().is_some() {}
@@ -162,7 +156,14 @@ impl JobReports {
     }
 
     /// Follows one attempt. A failed write needs no handling, because the next read shows the worker's end.
-    async fn follow(self: Arc<Self>, stream: TcpStream, node: String, runner: Arc<FaultRunner>) {
+    async fn follow(
+        self: Arc<Self>,
+        stream: TcpStream,
+        sender: IpAddr,
+        senders: Senders,
+        runner: Arc<FaultRunner>,
+    ) {
+        let Some(node) = identify(&senders, sender).await else { return };
         let _ = stream.set_nodelay(true);
         let mut worker = BufReader::new(stream);
         let Some(line) = self.next_step(&mut worker, &node, None).await else { return };
@@ -260,36 +261,35 @@ impl JobReports {
     }
 }
 
-impl Inbox {
-    /// Opens the inbox of this machine, and then that of each node.
-    fn open_all(cluster: &Cluster) -> io::Result<Vec<Self>> {
-        let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
-        let mut all = vec![Inbox::open(OF_CLIENTS, loopback, vec![loopback])?];
-        // Existing servers have no address here.
-        for NodeAddress { name, peer, client, .. } in
-            cluster.addresses().iter().filter(|it| !it.client.is_unspecified())
-        {
-            let inbox = Inbox::open(name, own_address_towards(*client)?, vec![*client, *peer])?;
-            cluster.set_variable(name, VARIABLE, inbox.listener.local_addr()?.to_string());
-            all.push(inbox);
-        }
-        Ok(all)
+/// Opens the inbox of this machine, and then those of the nodes.
+fn open_inboxes(cluster: &Cluster, links: &dyn Links) -> io::Result<Vec<Inbox>> {
+    let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    let mut all = vec![Inbox::of_node(OF_CLIENTS, loopback, loopback)?];
+    if let Some(opened) = links.take_inboxes() {
+        all.extend(opened);
+        return Ok(all);
     }
-
-    fn open(node: &str, address: IpAddr, senders: Vec<IpAddr>) -> io::Result<Self> {
-        let listener = std::net::TcpListener::bind((address, 0))?;
-        listener.set_nonblocking(true)?;
-        Ok(Inbox { node: node.to_owned(), listener, senders })
+    // Existing servers have no address here.
+    for NodeAddress { name, peer, client, .. } in
+        cluster.addresses().iter().filter(|it| !it.client.is_unspecified())
+    {
+        let inbox = Inbox::of_node(name, *client, *peer)?;
+        cluster.set_variable(name, VARIABLE, inbox.listener.local_addr()?.to_string());
+        all.push(inbox);
     }
+    Ok(all)
 }
 
-/// Returns the address from which this machine reaches `node`. No packet is sent.
-fn own_address_towards(node: IpAddr) -> io::Result<IpAddr> {
-    let any: IpAddr =
-        if node.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { std::net::Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0))?;
-    socket.connect((node, DISCARD_PORT))?;
-    Ok(socket.local_addr()?.ip())
+/// Returns the node that has this address, or `None` for a stranger.
+async fn identify(senders: &Senders, address: IpAddr) -> Option<String> {
+    let deadline = Instant::now() + SENDER_LIMIT;
+    loop {
+        let node = senders(address);
+        if node.is_some() || Instant::now() >= deadline {
+            return node;
+        }
+        sleep(SENDER_INTERVAL).await;
+    }
 }
 
 /// Returns `None` at the end of the connection.

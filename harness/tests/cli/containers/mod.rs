@@ -15,6 +15,7 @@
 //! | `shared_servers`, `secrets` | the data of built-in clients in running containers; what a run masks |
 //! | `disks` | a power failure keeps what it keeps on local nodes |
 //! | `calls` | faults at the calls between containers |
+//! | `jobs` | workers that report their jobs |
 //! | `sidecars` | their security options, and their restarts |
 //! | `reported` | the projects that once got a wrong result, from files outside the repository |
 //! | `endings` | no ending leaves a resource or a fault |
@@ -27,6 +28,7 @@ mod disks;
 mod endings;
 mod engine;
 mod findings;
+mod jobs;
 mod outside;
 mod printed;
 mod private;

@@ -20,14 +20,14 @@ fn project() -> Option<TestDir> {
 }
 
 /// Replaces the worker's function `serve`.
-fn serve_with(dir: &TestDir, function: &str) {
+pub fn serve_with(dir: &TestDir, function: &str) {
     let worker = fs::read_to_string(dir.path().join("mailer/worker.py")).unwrap();
     let (head, rest) = worker.split_once("def serve").unwrap();
     let main = &rest[rest.find("if __name__").unwrap()..];
     dir.file("mailer/worker.py", &format!("{head}{function}\n{main}"));
 }
 
-fn fix_of_the_guide() -> String {
+pub fn fix_of_the_guide() -> String {
     let guide = include_str!("../../../../docs/own/services.md");
     let block = guide.split("```").find(|block| block.starts_with("python\ndef serve")).unwrap();
     block["python\n".len()..].to_owned()
@@ -50,6 +50,14 @@ fn fixed_worker_repeats_the_job_which_only_at_most_once_forbids() {
     assert_eq!(installed(&dir, "crash")[0]["value"]["at"], json!("worker"));
     let ended = run(&dir, &format!("{CRASHES} --opt promise=at-most-once")).with_code(1);
     assert_says(&ended, "twice");
+}
+
+#[test]
+fn a_client_can_be_killed_although_a_job_preceded_the_load() {
+    let Some(dir) = project() else { return };
+    run(&dir, "mailer/target.toml --faults kill@clients --fault-interval 500ms -t 1s -r 20 -c 2")
+        .without_violation();
+    assert!(!installed(&dir, "kill").is_empty());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 pub mod calls;
 mod connections;
-mod jobs;
+pub mod jobs;
 mod locks;
 mod parts;
 mod roles;

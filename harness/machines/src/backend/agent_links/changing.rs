@@ -9,7 +9,7 @@ mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -26,6 +26,7 @@ use crate::agent::AgentNode;
 use crate::agent::prober::Prober;
 use crate::backend::{LinkCheck, LinkConditions, LinkError, Links};
 use crate::nodes::cluster::futures_all;
+use crate::nodes::inbox::Inbox;
 use crate::nodes::links::ESCAPED;
 use policy::Policy;
 use watched::WatchedLinks;
@@ -91,6 +92,7 @@ pub(in crate::backend) struct ChangingLinks {
     /// Unset unless the run has network faults.
     policy: OnceLock<Policy>,
     state: Mutex<State>,
+    inboxes: std::sync::Mutex<Vec<Inbox>>,
 }
 
 #[derive(Default)]
@@ -117,8 +119,14 @@ struct CutTraffic {
 }
 
 impl ChangingLinks {
-    pub(in crate::backend) fn new(census: Arc<dyn Census>, prober: Arc<Prober>) -> Self {
-        ChangingLinks { census, prober, policy: OnceLock::new(), state: Mutex::default() }
+    pub(in crate::backend) fn new(census: Arc<dyn Census>, prober: Arc<Prober>, inboxes: Vec<Inbox>) -> Self {
+        ChangingLinks {
+            census,
+            prober,
+            policy: OnceLock::new(),
+            state: Mutex::default(),
+            inboxes: inboxes.into(),
+        }
     }
 
     /// Finds out how faults on each link can be verified. Fails if there is no way.
@@ -373,6 +381,10 @@ impl Links for ChangingLinks {
         let watched = &mut self.state.lock().await.watched;
         watched.links = links;
         watched.update(&self.census.now()).await
+    }
+
+    fn take_inboxes(&self) -> Option<Vec<Inbox>> {
+        Some(std::mem::take(&mut self.inboxes.lock().unwrap_or_else(PoisonError::into_inner)))
     }
 
     async fn order_calls(&self, order: &Order) -> Vec<Report> {

@@ -48,6 +48,7 @@ use crate::agent::prober::Prober;
 use crate::nodes::OnCrash;
 use crate::nodes::cluster::{NodeHandle, futures_all};
 use crate::nodes::node::LOG;
+use compose::JobPort;
 pub use compose::{
     Allowance, CopySettings, Data, Inseparable, LeftOut, Location, Membership, Project, SecondInstance,
 };
@@ -141,7 +142,7 @@ impl Source {
     }
 }
 
-/// What the faults of a run need.
+/// What the faults and the workload of a run need.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Needs {
     /// Packet filters, and probes between the members.
@@ -152,6 +153,8 @@ pub struct Needs {
     pub replacements: bool,
     /// Simulated disks under the volumes.
     pub disks: bool,
+    /// Ports for the reports of workers.
+    pub jobs: bool,
 }
 
 /// The options of this backend.
@@ -167,7 +170,7 @@ pub struct Options {
     pub allowed: BTreeSet<Allowance>,
     /// The image of the sidecars in pods.
     pub agent_image: Option<String>,
-    /// What the faults need.
+    /// What the run needs.
     pub needs: Needs,
     /// The seed of the disks.
     pub seed: u64,
@@ -284,9 +287,12 @@ pub async fn create(
 ) -> Result<Environment, AttachError> {
     let Prepared { options, cleanup, .. } = prepared;
     let mut tasks = JoinSet::new();
+    let mut job_ports = Vec::new();
     let Started { platform, members, description } = match (&options.source, cleanup) {
         (Source::Compose(project), Some(cleanup)) => {
-            project.start(&options, nodes, cleanup, &mut tasks).await?
+            let (started, ports) = project.start(&options, nodes, cleanup, &mut tasks).await?;
+            job_ports = ports;
+            started
         }
         (Source::Containers(containers), Some(cleanup)) => {
             containers.open(nodes, cleanup, &mut tasks).await?
@@ -316,7 +322,15 @@ pub async fn create(
 
     let prober = Prober::open(0).await.map_err(|source| AttachError::local("send probes", source))?;
     let router = Arc::new(MemberRouter::explore(attached.clone(), &prober).await?);
-    let links = Arc::new(ChangingLinks::new(router.clone(), Arc::new(prober)));
+    // An engine elsewhere may have chosen a subnet that this machine has too.
+    if options.needs.jobs && !router.has_route() {
+        return Err(JobPort::unreachable());
+    }
+    let inboxes = job_ports.into_iter().map(|port| {
+        let router = Arc::clone(&router);
+        port.into_inbox(move |address| router.owner(address))
+    });
+    let links = Arc::new(ChangingLinks::new(router.clone(), Arc::new(prober), inboxes.collect()));
     if options.needs.links {
         links.check_probes().await.map_err(|error| AttachError::Refused(error.reason().to_owned()))?;
     }

@@ -165,8 +165,20 @@ impl MemberRouter {
 
     /// Returns what to add to the description of the run.
     pub(super) fn describe(&self) -> &'static str {
-        let has_route = self.destinations.iter().any(|it| matches!(it.way(), Way::Direct { .. }));
-        if has_route { "" } else { ", reached through their agents" }
+        if self.has_route() { "" } else { ", reached through their agents" }
+    }
+
+    pub(super) fn has_route(&self) -> bool {
+        self.destinations.iter().any(|it| matches!(it.way(), Way::Direct { .. }))
+    }
+
+    /// Returns the running member that has this address.
+    pub(super) fn owner(&self, address: IpAddr) -> Option<String> {
+        let has_it = |it: &&Destination| {
+            let member = &it.node.life.borrow().member;
+            member.is_running && member.addresses.values().flatten().any(|own| *own == address)
+        };
+        self.destinations.iter().find(has_it).map(|it| it.node.name.clone())
     }
 
     /// Returns the member that a server means by `host`.

@@ -30,8 +30,8 @@ pub(super) fn spare_the_majority(request: &mut Request) {
     }
 }
 
-/// Returns what the faults need of the platform.
-pub(in crate::engine::plan) fn needs(schedule: &Schedule) -> Needs {
+/// Returns what the run needs of the platform.
+pub(in crate::engine::plan) fn needs(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Needs {
     let has = |classes: &[FaultClass]| {
         let mut on_nodes =
             schedule.faults().filter(|fault| fault.is_on_nodes() && !fault.acts_on_connections());
@@ -42,6 +42,7 @@ pub(in crate::engine::plan) fn needs(schedule: &Schedule) -> Needs {
         processes: has(&[FaultClass::Pause, FaultClass::Clock, FaultClass::Crash]),
         replacements: has(&[FaultClass::Replace]),
         disks: has(&[FaultClass::Disk]),
+        jobs: cluster.has_jobs,
     }
 }
 
@@ -54,12 +55,20 @@ pub(super) fn validate(
     if !cluster.backend().is_attached() {
         return Ok(());
     }
-    if cluster.has_jobs {
+    let flags = &args.containers;
+    if cluster.has_jobs && flags.is_shared() {
         return Err(PlanError::Bad(
-            "workers in containers cannot report their jobs; use the workload `set` or `queue`".to_owned(),
+            "workers in running containers and pods cannot report their jobs; test a private copy with --compose, or \
+             use the workload `set` or `queue`".to_owned(),
         ));
     }
-    let flags = &args.containers;
+    if cluster.has_jobs && schedule.lone_clients().is_some() {
+        return Err(PlanError::Bad(
+            "a partition from the clients would also cut off the reports of workers in containers; use \
+             `--faults network:cut`"
+                .to_owned(),
+        ));
+    }
     let skews_clocks = schedule.faults().any(|fault| fault.class() == FaultClass::Clock);
     if skews_clocks && flags.is_shared() && !flags.allow.contains(&Allowance::Clock) {
         let why = format!(
@@ -68,7 +77,7 @@ pub(super) fn validate(
         );
         return Err(PlanError::Bad(unavailable_message(FaultClass::Clock.name(), &why)));
     }
-    let Needs { links, processes, .. } = needs(schedule);
+    let Needs { links, processes, .. } = needs(schedule, cluster);
     if cluster.backend_kind == BackendKind::Pods && (links || processes) && flags.agent_image.is_none() {
         return Err(PlanError::Bad(
             "these faults need a sidecar in each pod; name an image of this version of Stormglass with --agent-image, \

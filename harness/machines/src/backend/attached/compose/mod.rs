@@ -17,6 +17,7 @@
 //! | `data` | which of those files are the user's data |
 //! | `disks` | which services can have such a disk |
 //! | `images` | the images that the engine lacks |
+//! | `job_ports` | where workers report their jobs |
 //! | `start` | runs Compose |
 //! | `record` | the commit, the mounts and the logs of steps, for the stored run |
 //! | `second_instance` | the override file and the copies of the steps that repeat a finding without Stormglass |
@@ -29,6 +30,7 @@ mod disks;
 mod files;
 mod hazards;
 mod images;
+mod job_ports;
 mod left_out;
 mod location;
 mod outline;
@@ -57,6 +59,7 @@ pub use data::Data;
 use data::Sieve;
 pub use hazards::Allowance;
 use images::MissingImage;
+pub(super) use job_ports::JobPort;
 pub use left_out::LeftOut;
 pub use location::Location;
 use location::Program;

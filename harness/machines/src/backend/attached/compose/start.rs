@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use super::dead_ends::SUBNETS_TAKEN;
 use super::files::{self, DISKS, DiskUser, Files};
 use super::location::command;
-use super::{Allowance, Project, message, private};
+use super::{Allowance, JobPort, Project, entries, message, private};
 use crate::agent::AgentNode;
 use crate::backend::attached::engine::agents::AgentImage;
 use crate::backend::attached::engine::{NUMBER, Ownership, PROJECT, Parts, SERVICE};
@@ -51,7 +51,7 @@ impl Project {
         nodes: &[(String, PathBuf)],
         mut cleanup: CleanupProcess,
         tasks: &mut JoinSet<()>,
-    ) -> Result<Started, AttachError> {
+    ) -> Result<(Started, Vec<JobPort>), AttachError> {
         let docker = connect().await?;
         cleanup.begin();
         let site = Site { docker: &docker, cleanup: &cleanup };
@@ -60,18 +60,18 @@ impl Project {
         self.create_dead_ends(&docker, &mut copy, options).await?;
         let provide_image = AgentImage::provide(&docker, cleanup.owner());
         let mut disks = BTreeMap::new();
-        let image = if options.needs.disks || files::has_writable_binds(&copy) {
+        let (image, job_ports) = if options.needs.disks || files::has_writable_binds(&copy) {
             let image = provide_image.await?;
             disks = self.provide_files(&mut copy, options, nodes, &image, &site).await?;
-            self.up(&copy, options, nodes, &site).await?;
-            image
+            (image, self.up(copy, options, nodes, &site).await?)
         } else {
             // Packing the agent blocks, so Compose starts first.
-            let (up, image) = tokio::join!(self.up(&copy, options, nodes, &site), async {
+            let (up, image) = tokio::join!(self.up(copy, options, nodes, &site), async {
                 tokio::task::yield_now().await;
                 provide_image.await
             });
-            up.and(image)?
+            let job_ports = up?;
+            (image?, job_ports)
         };
 
         let listed = site.containers().await?;
@@ -84,9 +84,9 @@ impl Project {
             containers.push((node.clone(), id));
         }
         let description = format!("a private copy of {}", self.location.main_file().display());
-        Parts { docker, image, ownership: Ownership::Own, containers, disks, cleanup, description }
-            .follow(tasks)
-            .await
+        let parts =
+            Parts { docker, image, ownership: Ownership::Own, containers, disks, cleanup, description };
+        Ok((parts.follow(tasks).await?, job_ports))
     }
 
     fn node_of(&self, container: &ContainerSummary) -> Option<&String> {
@@ -174,17 +174,25 @@ impl Project {
         Ok(try_join_all(disks).await?.into_iter().collect())
     }
 
-    /// The log of a step matters most if the project fails to start.
     async fn up(
         &self,
-        copy: &Json,
+        mut copy: Json,
         options: &Options,
         nodes: &[(String, PathBuf)],
         site: &Site<'_>,
-    ) -> Result<(), AttachError> {
-        let started = self.start_services(copy, options, site).await;
+    ) -> Result<Vec<JobPort>, AttachError> {
+        let mut job_ports = Vec::new();
+        if options.needs.jobs {
+            // Compose creates its own networks only together with containers, which it later replaces.
+            if entries(&copy["networks"]).any(|(_, network)| network["external"] != true) {
+                self.compose_up(&copy, &["--no-start"], site).await?;
+            }
+            job_ports = self.open_job_ports(site.docker, &mut copy).await?;
+        }
+        let started = self.start_services(&copy, options, site).await;
+        // The log of a step matters most if the project fails to start.
         self.keep_step_logs(site.docker, &site.containers().await.unwrap_or_default(), nodes).await;
-        started
+        started.map(|()| job_ports)
     }
 
     async fn start_services(
