@@ -16,7 +16,7 @@ impl ExternalClient {
     /// Fails if the target does not support client programs, or the proxy cannot listen.
     #[doc(hidden)]
     pub async fn of_adapter(
-        program: Program,
+        mut program: Program,
         target: &dyn Adapter,
         cluster: &[NodeAddress],
         home: usize,
@@ -36,7 +36,16 @@ impl ExternalClient {
                 access.addresses[first].rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']));
             tls["server_name"] = json!(host);
         }
+        let direct = access.addresses.clone();
         expose(&mut access).await?;
+        // Many libraries take their address when they are imported, so a service passes it in the command.
+        if access.roles.is_some() && access.tls.is_none() {
+            for (address, listener) in direct.iter().zip(&access.addresses) {
+                for word in &mut program.command {
+                    *word = with_address(word, address, listener);
+                }
+            }
+        }
         let known = target.options();
         let is_secret = |name: &str| known.iter().any(|option| option.name == name && option.secret);
         let server = |(node, address): (&NodeAddress, &String)| Server {
@@ -102,4 +111,27 @@ async fn expose_field(object: &mut serde_json::Value) -> Result<(), String> {
         object["address"] = proxy::expose(address, Announcements::Opaque).await?.into();
     }
     Ok(())
+}
+
+/// Replaces `old` wherever it is a whole address.
+fn with_address(word: &str, old: &str, new: &str) -> String {
+    let continues = |it: char| it.is_ascii_alphanumeric() || it == '.';
+    let mut changed = word.to_owned();
+    for (start, _) in word.rmatch_indices(old) {
+        let end = start + old.len();
+        if !word[..start].ends_with(continues) && !word[end..].starts_with(continues) {
+            changed.replace_range(start..end, new);
+        }
+    }
+    changed
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_whole_addresses_are_replaced() {
+        let word = "URL=redis://10.0.0.1:80/0,110.0.0.1:80,10.0.0.1:8080,10.0.0.1:80";
+        let expected = "URL=redis://proxy:1/0,110.0.0.1:80,10.0.0.1:8080,proxy:1";
+        assert_eq!(super::with_address(word, "10.0.0.1:80", "proxy:1"), expected);
+    }
 }

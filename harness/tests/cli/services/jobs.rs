@@ -61,6 +61,22 @@ fn a_client_can_be_killed_although_a_job_preceded_the_load() {
 }
 
 #[test]
+fn the_calls_of_a_client_that_has_its_address_in_its_command_are_seen() {
+    let Some(dir) = project() else { return };
+    let edit = |file: &str, old, new| {
+        let text = fs::read_to_string(dir.path().join(file)).unwrap();
+        assert!(text.contains(old), "{text}");
+        dir.file(file, &text.replace(old, new));
+    };
+    edit("mailer/target.toml", r#""submit.py""#, r#""submit.py", "{{ roles.broker.address }}""#);
+    edit("mailer/submit.py", "import stormglass", "import sys, stormglass");
+    edit("mailer/submit.py", "self.address", "sys.argv[1]");
+    let faults = "--faults network:reset --when 'after:call(clients->: RPUSH)' --fault-interval 500ms";
+    run(&dir, &format!("mailer/target.toml {faults} -t 1s -r 20 -c 2")).without_violation();
+    assert!(!installed(&dir, "network").is_empty());
+}
+
+#[test]
 fn worker_that_marks_a_job_before_its_work_loses_the_effect() {
     let Some(dir) = project() else { return };
     let marks_first = "def work(job):
