@@ -77,6 +77,14 @@ fn the_calls_of_a_client_that_has_its_address_in_its_command_are_seen() {
 }
 
 #[test]
+fn fixed_worker_does_not_take_half_an_answer_for_a_whole_one() {
+    let Some(dir) = project() else { return };
+    serve_with(&dir, &fix_of_the_guide());
+    let faults = "--faults network:close --when 'during:call(worker->: LINDEX)' --fault-interval 500ms";
+    run(&dir, &format!("mailer/target.toml {faults} -t 2s -r 20 -c 2")).with_code(0);
+}
+
+#[test]
 fn worker_that_marks_a_job_before_its_work_loses_the_effect() {
     let Some(dir) = project() else { return };
     let marks_first = "def work(job):
