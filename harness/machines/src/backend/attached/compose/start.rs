@@ -9,7 +9,8 @@ use std::time::Duration;
 use bollard::Docker;
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum, HostConfig, VolumeCreateRequest};
 use bollard::query_parameters::{
-    ListContainersOptionsBuilder, LogsOptionsBuilder, UploadToContainerOptionsBuilder,
+    ListContainersOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder,
+    UploadToContainerOptionsBuilder,
 };
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
@@ -183,9 +184,10 @@ impl Project {
     ) -> Result<Vec<JobPort>, AttachError> {
         let mut job_ports = Vec::new();
         if options.needs.jobs {
-            // Compose creates its own networks only together with containers, which it later replaces.
+            // Compose creates its own networks only together with containers.
             if entries(&copy["networks"]).any(|(_, network)| network["external"] != true) {
                 self.compose_up(&copy, &["--no-start"], site).await?;
+                site.remove_containers().await?;
             }
             job_ports = self.open_job_ports(site.docker, &mut copy).await?;
         }
@@ -269,6 +271,18 @@ impl Site<'_> {
             .list_containers(Some(options.build()))
             .await
             .map_err(engine_error("list containers"))?)
+    }
+
+    /// If Compose replaced them itself, their anonymous volumes would outlast the run.
+    async fn remove_containers(&self) -> Result<(), AttachError> {
+        for id in self.containers().await?.into_iter().filter_map(|container| container.id) {
+            let with_volumes = RemoveContainerOptionsBuilder::new().v(true).build();
+            self.docker
+                .remove_container(&id, Some(with_volumes))
+                .await
+                .map_err(engine_error("remove a container"))?;
+        }
+        Ok(())
     }
 
     /// Returns the end of a container's log, if it has failed or is unhealthy.
