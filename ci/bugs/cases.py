@@ -7,6 +7,7 @@ The exit code is 1 unless every bug shows in its buggy version, and none in its 
 from __future__ import annotations
 
 import argparse
+import glob
 import shlex
 import shutil
 import subprocess
@@ -42,8 +43,8 @@ class Bug:
 
 
 def bugs_in(place: str) -> list[Bug]:
-    """Takes a folder of cases, or one case."""
-    files = sorted((HERE / place).glob("**/bug.toml"))
+    """Takes a folder of cases, one case, or a glob such as `held-out/node-*`."""
+    files = sorted(HERE / file for file in glob.glob(f"{place}/**/bug.toml", root_dir=HERE, recursive=True))
     if not files:
         sys.exit(f"{HERE / place} has no bug.toml; name `development`, `held-out` or the folder of a case")
     return [Bug(folder=file.parent, **tomllib.loads(file.read_text())) for file in files]

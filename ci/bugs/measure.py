@@ -2,7 +2,7 @@
 """Gives both versions of each bug one blind hunt.
 
 A bug is found if the hunt of the buggy version has one of its findings, and the hunt of the fixed one lacks that
-finding. The exit code is 1 if no bug is found.
+finding. The exit code is 1 if fewer bugs are found than `--floor` says.
 """
 
 from __future__ import annotations
@@ -59,10 +59,11 @@ def main() -> int:
     parser.add_argument("seed", type=int, metavar="SEED")
     parser.add_argument("--seconds", type=int, default=300, help="the budget of each hunt")
     parser.add_argument("--skip-needless", action="store_true", help="do not hunt the fixed version after a miss")
+    parser.add_argument("--floor", type=int, default=1, help="the number of bugs that must be found")
     options = parser.parse_args()
     outcomes = [is_found(options, bug) for bug in bugs_in(options.place)]
     print(f"found {sum(outcomes)} of {len(outcomes)}")
-    return 0 if any(outcomes) else 1
+    return 0 if sum(outcomes) >= options.floor else 1
 
 
 if __name__ == "__main__":
