@@ -182,7 +182,7 @@ class Speed(Judging):
 class RealGuards(unittest.TestCase):
     def test_the_readme_has_the_figures_of_the_guards(self):
         def share(mode):
-            parts = [it for it in GUARDS.values() if it.get("mode") == mode]
+            parts = [it for it in GUARDS.values() if it.get("mode", it["kind"]) == mode]
             found = sum(it["measured"] for it in parts)
             total = sum(it["total"] for it in parts)
             return f"all {total}" if found == total else f"{found} of {total}"
@@ -192,7 +192,7 @@ class RealGuards(unittest.TestCase):
         for figure in (
             f"{correct['total']} runs",
             *(f"{NUMBERS[count]} `{verdict}`" for verdict, count in correct["measured"].items()),
-            "{measured} of {total} unseen mistakes".format_map(GUARDS["hunt-unseen"]),
+            f"{share('unseen')} unseen mistakes",
             f"{share('simulated')} seeded bugs",
             share("local"),
             f"{share('known')} known failures",
