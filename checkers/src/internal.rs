@@ -5,6 +5,21 @@ pub mod cold {
     pub use crate::basics::cold::{map, set, sort, sort_by, sort_by_key};
 }
 
+/// The records and the rules of scenarios, which their workload, their clients and the reports share.
+#[cfg(feature = "invariants")]
+pub mod scenarios {
+    pub use crate::invariants::scenarios::assess::MAX_SENDINGS;
+    pub use crate::invariants::scenarios::case::Case;
+    pub use crate::invariants::scenarios::coverage::Coverage;
+    pub use crate::invariants::scenarios::finding::{Assessment, Note, Suspicion};
+    pub use crate::invariants::scenarios::ledger::{Ledger, MAX_SAMPLES, SPACING};
+    pub use crate::invariants::scenarios::outline::{Outline, Request, Scenario, Sending, pair_name};
+    pub use crate::invariants::scenarios::point::{Call, Point};
+    pub use crate::invariants::scenarios::step::{Answer, DO, LOOK, SETUP, Step, TrialKind};
+    pub use crate::invariants::scenarios::trial::{Exchange, Fate, Trial};
+    pub use crate::invariants::scenarios::{NAME, Scenarios};
+}
+
 pub use crate::compat::sentences::whereabouts;
 #[cfg(feature = "invariants")]
 pub use crate::invariants::bank::{GrowingBank, with_final_balances};

@@ -3,6 +3,7 @@
 pub use crate::account::explanation::account::Account;
 pub use crate::account::explanation::titles::is_built_in_anomaly;
 pub use crate::account::promise::{DEFAULT_LEVEL, line as promise};
+pub use crate::account::scenarios::scenario_reach;
 pub use crate::collections::hunt::{
     Cell, ClassAttempts, CutOffRun, Finding, HUNT, Hunt, Measured, Point, WarnedRun,
 };
@@ -51,6 +52,7 @@ pub use crate::record::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
 pub use crate::record::nemesis::network_call::{CaughtCall, NETWORK_CALL};
 pub use crate::record::old_data::OldDataEvent;
 pub use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
+pub use crate::record::scenarios::{scenario_cases, scenario_coverage, script_name};
 pub use crate::record::server_events::ReachEvent;
 pub use crate::record::server_reports::{FailedAssertion, ServerReports};
 pub use crate::record::stalls::StallEvent;
@@ -59,6 +61,7 @@ pub use crate::record::store::time::stamp;
 pub use crate::record::stored_plan::{
     ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, StoredRole, TimeoutScope,
 };
+pub use crate::text::colors::without_colors;
 pub use crate::text::stable::stable;
 pub use crate::text::stack_trace::{has_trace, last_with_traces};
 pub use crate::text::words::{cause_line, moment, plain_count, rough_time};

@@ -7,7 +7,7 @@ use crate::action::Action;
 use crate::client::Op;
 use crate::workload::Workload;
 
-pub use crate::document::{Field, FileError, Location, Parsed, Text, plain};
+pub use crate::document::{Data, Field, FileError, Location, Parsed, Text, plain};
 pub use crate::file::field::MAX_MIB;
 pub use crate::jobs::{FIRST_FINAL_JOB, job_duration};
 pub use crate::needs::Needs;
@@ -18,6 +18,11 @@ pub use crate::refusal::{LOCK_LOST, STALE_TOKEN};
 /// A store with broken and awkward behaviors, against which workloads are tested.
 pub mod reference {
     pub use crate::reference::*;
+}
+
+/// The workload for a service's own requests.
+pub mod scenarios {
+    pub use crate::scenarios::{Conditions, Director, Nemesis, ONLY, Phase, Scenarios, TRIES, Wish};
 }
 
 /// The names of all workloads, with `register` first.

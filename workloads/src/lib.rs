@@ -14,6 +14,7 @@
 //! | [`action`] | the requests of those two groups, their effect and the shape of their answers |
 //! | [`convergence`], [`election`], [`lock`](mod@lock), [`locks`] | workloads for replicas, leaders and locks |
 //! | `jobs` | the workload for job queues and their workers |
+//! | `scenarios` | the workload for a service's own requests, which a target file lists |
 //! | `atomic_commit` | the workload for commit protocols |
 //! | `echo`, `eventual_set`, `eventual_counter` | Maelstrom's `echo`, `broadcast`, `g-set`, `g-counter` and `pn-counter` |
 //! | [`generator`] | combinators that schedule operations, and a simulator |
@@ -84,6 +85,7 @@ mod refusal;
 pub mod register;
 pub mod registry;
 mod rw_register;
+mod scenarios;
 pub mod set;
 mod unique_ids;
 pub mod watch;

@@ -15,6 +15,7 @@
 //! | enqueues and dequeues in any order | [`Queue`] `queue` | Jepsen, `checker/queue` |
 //! | the same, drained at the end | [`TotalQueue`] `total-queue` | Jepsen, `checker/total-queue` |
 //! | submissions of jobs, reports of workers | `jobs` | the delivery guarantees of job queues |
+//! | the requests of a service, in turn and at once | `scenarios` | Line-Up (Burckhardt et al., 2010) |
 //! | increments, decrements, reads | [`CounterBounds`] `counter` | Jepsen, `checker/counter` |
 //! | the same, if only the final reads must be current | `final-counter` | Maelstrom, `pn-counter` |
 //! | increments of single counters, reads of several | `counter-order` | TiDB's `monotonic` |
@@ -63,6 +64,7 @@ mod long_fork;
 mod monotonic;
 mod per_key;
 mod queue;
+pub(crate) mod scenarios;
 mod sequential_writes;
 mod set;
 mod set_full;

@@ -219,6 +219,21 @@ const TABLE: &[AnomalyFacts] = &[
         "a job ran that no client had submitted, or whose submission had failed",
         check("that a submission is reported as failed only if the broker cannot have it, and that no job is \
                left from an earlier run")).shown_as(Picture::Job),
+    // Scenarios.
+    anomaly("request-race", OPEN, "Two requests at once left a wrong state",
+        "two requests at once left a state that neither of their orders gives",
+        check("that each request locks what it reads until it has written, as with SELECT FOR UPDATE, and writes \
+               only the fields that it changes")),
+    anomaly("both-succeeded", OPEN, "Two requests succeeded where only one may",
+        "two requests at once both succeeded, although only one does in turn",
+        check("that the condition and the change are one atomic step: a conditional UPDATE, a row lock or a \
+               unique index")),
+    anomaly("partial-request", OPEN, "An interrupted request left a wrong state",
+        "an interrupted request had only a part of its effect",
+        check("that all changes of the request are in one transaction, or that a retry completes them")),
+    anomaly("wrong-answer-under-fault", OPEN, "A read hid an error behind a wrong answer",
+        "a read gave a wrong answer instead of an error",
+        check("that the error of this call reaches the client, and is not replaced by an empty result")),
     // Counters, ids, values.
     anomaly("above-upper-bound", FINAL, "Counter was too high",
         "a counter was higher than its updates allow", DOUBLE_UPDATES).shown_as(Picture::Counter),

@@ -193,6 +193,16 @@ pub(super) const TABLE: &[Entry<Box<dyn Checker>>] = &[
         || Box::new(invariants::jobs::Jobs::default()),
     ),
     Entry::new(
+        "scenarios",
+        "concurrent and interrupted requests have the outcomes of serial ones",
+        Facts {
+            guarantee: Guarantee::Of("the same outcomes as when the requests are sent in turn"),
+            subject: Subject::Scenarios,
+            ..Facts::model(Keys::One, Requests::of("do", "look"))
+        },
+        || Box::new(invariants::scenarios::Scenarios),
+    ),
+    Entry::new(
         "counter",
         "every read lies within the bounds set by the updates",
         Facts {

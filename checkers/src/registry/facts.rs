@@ -103,6 +103,8 @@ pub enum Subject {
     Watches,
     /// The attempts of workers at jobs, which no operation of a client shows.
     Jobs,
+    /// The outcomes of a service's own requests.
+    Scenarios,
     /// How far reads lag. Without a bound, nothing is a violation.
     Lag,
     /// Whether operations succeeded, whatever their answers.

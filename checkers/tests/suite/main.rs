@@ -38,6 +38,8 @@ mod readers;
 mod recording;
 mod revisions;
 mod samples;
+mod scenario_history;
+mod scenarios;
 mod search_hints;
 mod sequential;
 mod set_full;

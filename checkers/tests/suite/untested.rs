@@ -112,7 +112,9 @@ const OF_CHECKERS: &[Row] = &[
 ];
 
 /// These check that requests are answered, and read nothing back. They need one that succeeded.
-const OF_PROGRESS: [(&str, &str); 5] = [
+const OF_PROGRESS: [(&str, &str); 6] = [
+    // The tests of its workload have scenarios whose looks show nothing.
+    ("scenarios", "do null null"),
     // Workers report what became of a job. `invariants/jobs.rs` tests histories without their reports.
     ("jobs", "submit 1 1"),
     ("lock-progress", "acquire null null"),

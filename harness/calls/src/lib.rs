@@ -10,11 +10,13 @@
 //! | `watch`, `tap` | the traps of a run; one connection |
 //! | `gate` | the decision that held bytes wait for |
 //! | `counts` | how often each call was made |
+//! | `nature` | whether a call reads or writes |
 //! | `masking` | names without the secrets of a run |
 
 mod counts;
 mod gate;
 mod masking;
+mod nature;
 mod point;
 mod protocols;
 mod tap;
@@ -22,6 +24,7 @@ mod watch;
 
 pub use counts::{CallCount, Ends};
 pub use gate::{Fate, Gate};
+pub use nature::Nature;
 pub use point::{CallPoint, PointError, Prelude, Stage};
 pub use protocols::Opening;
 pub use tap::{Side, Tap, Verdict};

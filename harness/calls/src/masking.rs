@@ -12,7 +12,9 @@ impl Report {
         let pieces = secrets.iter().flat_map(|secret| secret.split(SEPARATORS));
         let pieces = Vec::from_iter(pieces.filter(|it| it.len() >= MIN_BYTES).map(str::to_lowercase));
         let counted = self.counts.iter_mut().map(|count| &mut count.call);
-        for name in counted.chain(self.caught.as_mut().map(|caught| &mut caught.call)) {
+        for name in
+            counted.chain(self.caught.iter_mut().chain(&mut self.trace).map(|caught| &mut caught.call))
+        {
             *name = masked(name, &pieces);
         }
     }

@@ -9,6 +9,9 @@ use crate::counts::{CallCount, Counts, Ends};
 use crate::gate::{Fate, Gate};
 use crate::point::{CallPoint, Prelude, Stage};
 
+/// Further calls of one request are not listed.
+const MAX_TRACE: usize = 600;
+
 /// The call that a step waits for.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trap {
@@ -30,6 +33,8 @@ pub enum Order {
     Resolve(u64, Fate),
     /// Reports the counts, and begins new ones.
     TakeCounts,
+    /// Reports the calls since the last such order.
+    TakeTrace,
 }
 
 /// The answer to an [`Order`].
@@ -41,6 +46,8 @@ pub struct Report {
     pub resets: u64,
     /// The calls since the last such report.
     pub counts: Vec<CallCount>,
+    /// The same one by one, in their order.
+    pub trace: Vec<Caught>,
 }
 
 /// A call that is held.
@@ -60,6 +67,8 @@ pub struct Watch(Arc<Mutex<State>>);
 pub(crate) struct State {
     traps: BTreeMap<u64, Armed>,
     pub(crate) counts: Counts,
+    /// `None` until it is first asked for.
+    trace: Option<Vec<Caught>>,
     /// The number of the next connection.
     pub(crate) connections: u64,
 }
@@ -80,7 +89,7 @@ impl Armed {
     }
 
     fn report(&self) -> Report {
-        Report { caught: self.caught.clone(), resets: self.resets, counts: Vec::new() }
+        Report { caught: self.caught.clone(), resets: self.resets, ..Report::default() }
     }
 }
 
@@ -99,6 +108,9 @@ impl Watch {
                 _ => state.resolve(*step, Fate::Pass),
             },
             Order::Resolve(step, fate) => state.resolve(*step, *fate),
+            Order::TakeTrace => {
+                Report { trace: state.trace.replace(Vec::new()).unwrap_or_default(), ..Report::default() }
+            }
             Order::TakeCounts => {
                 Report { counts: std::mem::take(&mut state.counts).listed(), ..Report::default() }
             }
@@ -145,6 +157,9 @@ impl State {
 
     /// Counts a call for each trap that names it. Later occurrences are wanted too, since one may get no answer.
     pub(crate) fn offer(&mut self, ends: &Ends, call: &str) -> Option<Wanted> {
+        if let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < MAX_TRACE) {
+            trace.push(Caught { ends: ends.clone(), call: call.to_owned() });
+        }
         let mut wanted = None;
         for (step, armed) in &mut self.traps {
             let point = &armed.trap.point;

@@ -106,7 +106,11 @@ pub fn confirm(args: &ConfirmArgs) -> Exit {
         return Exit::Unknown;
     }
     answers.iter().for_each(|(verdict, text)| say(verdict, text));
-    if !cases.iter().any(|(case, ..)| case.name.ends_with(ORIGINAL)) {
+    // The case of a scenario has fewer requests, but their timing is not shrunk.
+    let has_scenarios = |case: &Case| {
+        Scenario::parse(&case.run).is_ok_and(|run| run.plan().is_ok_and(|plan| plan.scenarios.is_some()))
+    };
+    if !cases.iter().any(|(case, ..)| case.name.ends_with(ORIGINAL) || has_scenarios(case)) {
         say(
             "warning",
             "this file lacks the scenario from before shrinking. A change of timing, such as a longer timeout, \

@@ -2,6 +2,7 @@
 
 mod compose;
 mod entrance;
+mod openapi;
 mod project;
 mod simulated;
 
@@ -17,20 +18,27 @@ use targets::target::is_installed;
 pub use crate::commands::cli::NewArgs;
 use crate::commands::cli::Pipeline;
 use compose::Subject;
+use openapi::Drafts;
 
 /// The name becomes part of the names of directories and containers.
 const MAX_NAME_LENGTH: usize = 40;
 
 /// Writes a project and prints the next steps. It never replaces a file.
 pub fn new(args: &NewArgs) -> Exit {
+    let drafts = match args.openapi.as_deref().map(|file| (file, Drafts::read(file))) {
+        Some((file, Err(error))) => {
+            return print_error(Exit::BadInput, &format!("{}: {error}", file.display()));
+        }
+        read => read.and_then(|(_, drafts)| drafts.ok()),
+    };
     let has_project = !args.compose.is_empty();
     let subject = match has_project.then(|| Subject::read(&args.compose, &args.dir)).transpose() {
         Ok(subject) => subject,
         Err(error) => return print_error(Exit::BadInput, &error),
     };
-    match create(args, subject.as_ref()) {
+    match create(args, subject.as_ref(), drafts.as_ref()) {
         Ok(place) => {
-            output::out(visible_lines(&next_steps(args, subject.as_ref(), &place)));
+            output::out(visible_lines(&next_steps(args, subject.as_ref(), drafts.as_ref(), &place)));
             Exit::Valid
         }
         Err(error) => print_error(Exit::BadInput, &error),
@@ -38,7 +46,7 @@ pub fn new(args: &NewArgs) -> Exit {
 }
 
 /// Returns the project's path in its repository, which is empty if it is the root or there is none.
-fn create(args: &NewArgs, subject: Option<&Subject>) -> Result<PathBuf, String> {
+fn create(args: &NewArgs, subject: Option<&Subject>, drafts: Option<&Drafts>) -> Result<PathBuf, String> {
     let name = args.dir.file_name().and_then(|name| name.to_str()).filter(|name| is_name(name)).ok_or_else(|| {
         format!(
             "`{}` cannot name a system; use up to {MAX_NAME_LENGTH} lowercase letters, digits, `-` and `_`, \
@@ -57,6 +65,10 @@ fn create(args: &NewArgs, subject: Option<&Subject>) -> Result<PathBuf, String> 
 
     let files = match args.simulated {
         Some(language) => simulated::files(name, language),
+        None if let Some(drafts) = drafts => {
+            let files = subject.map(|subject| subject.files(name, place, args.ci)).unwrap_or_default();
+            drafts.complete(files, subject.and_then(|subject| subject.head(name)))
+        }
         None if let Some(subject) = subject => subject.files(name, place, args.ci),
         None if args.service => project::files(name, place, project::SERVICE, &project::submitter(), args.ci),
         None => project::files(name, place, project::STORE, &args.client.client(), args.ci),
@@ -88,13 +100,14 @@ fn is_name(name: &str) -> bool {
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
 }
 
-fn next_steps(args: &NewArgs, subject: Option<&Subject>, place: &Path) -> String {
+fn next_steps(args: &NewArgs, subject: Option<&Subject>, drafts: Option<&Drafts>, place: &Path) -> String {
     let (client, dir) = (args.client.client(), args.dir.to_string_lossy());
     if let Some(language) = args.simulated {
         return simulated::next_steps(&dir, language);
     }
     let (mut text, programs) = match subject {
-        Some(subject) => (subject.steps(&dir), vec![]),
+        None if let Some(drafts) = drafts => return drafts.steps(&dir),
+        Some(subject) => (drafts.map_or_else(|| subject.steps(&dir), |drafts| drafts.steps(&dir)), vec![]),
         None if args.service => (service_steps(&dir), vec!["python3", "redis-server"]),
         None => (store_steps(&dir, client.source.0), vec![client.program, "python3"]),
     };

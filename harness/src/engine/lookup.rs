@@ -97,6 +97,10 @@ pub(crate) fn is_file_name(target: &str) -> bool {
 /// # Errors
 /// Fails if the name is unknown.
 pub fn workload_by_name(name: &str) -> Result<Box<dyn Workload>, PlanError> {
+    // The history of a stored run has all that its check needs.
+    if name == checkers::internal::scenarios::NAME {
+        return Ok(Box::<workloads::internal::scenarios::Scenarios>::default());
+    }
     let known: Vec<&str> = workloads::all().iter().map(|entry| entry.name).collect();
     let entry = workloads::by_name(name).ok_or_else(|| PlanError::unknown("workload", name, &known))?;
     Ok((entry.build)())

@@ -14,6 +14,7 @@ mod options;
 mod proxy;
 mod record;
 mod resilience;
+mod scenarios;
 mod simulated;
 mod waits;
 mod workload;
@@ -63,6 +64,8 @@ pub(crate) struct Plan {
     pub(crate) workload: Arc<dyn Workload>,
     /// The definition and the programs of a workload from a file.
     pub(crate) custom: Option<Arc<Custom>>,
+    /// The workload again, if it is the target's scenarios.
+    pub(crate) scenarios: Option<workloads::internal::scenarios::Scenarios>,
     /// The workload's options, as `name=value`.
     pub(crate) settings: Vec<String>,
     /// The nodes' names: `n1` to `nN`, or those of the roles, such as `api-1`.
@@ -165,7 +168,12 @@ impl Plan {
         servers: Servers,
     ) -> Result<Self, PlanError> {
         let target = target_by_name(&typed_args.target)?;
-        let (args, limits_of_options) = &with_opt_file(typed_args, target.as_ref())?;
+        let (mut args, limits_of_options) = with_opt_file(typed_args, target.as_ref())?;
+        let scenarios = scenarios::chosen(&args, target.as_ref());
+        if scenarios.is_some() {
+            scenarios::apply_defaults(&mut args);
+        }
+        let args = &args;
         let limits_of_target = target.about().availability.cloned().unwrap_or_default();
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
@@ -181,6 +189,7 @@ impl Plan {
         let has_programs = client.is_some() || target.about().has_client_program;
         let mut workload = match custom {
             Some(custom) => Chosen::Custom(Box::new(custom)),
+            None if let Some(scenarios) = scenarios.clone() => Chosen::BuiltIn(Box::new(scenarios)),
             None => Chosen::built_in(args, target.as_ref(), client.is_some())?,
         };
         let node_count = match (args.nodes, args.hosts.len().max(args.endpoint.len())) {
@@ -212,7 +221,7 @@ impl Plan {
         let serving_nodes = target.serving_nodes(node_count);
         let serving = &nodes[..serving_nodes.min(nodes.len())];
         let limits =
-            limits::stated(&args.limits, [limits_of_options, &limits_of_target], target.as_ref(), serving)?;
+            limits::stated(&args.limits, [&limits_of_options, &limits_of_target], target.as_ref(), serving)?;
         limits::check_timeout(&limits, args.op_timeout)?;
         let concurrency = match args.concurrency {
             Concurrency::Clients(count) => u64::from(count),
@@ -249,6 +258,8 @@ impl Plan {
         }
         let (workload, custom) = workload.validated(target.as_ref(), &options, concurrency, has_programs)?;
         workload::check_clients(workload.as_ref(), concurrency, target.serving_nodes(nodes.len()))?;
+        let scenarios =
+            scenarios.map(|it| scenarios::configured(it, &settings, args, concurrency)).transpose()?;
         let resilience = args.resilience.clone();
         let retry_warning =
             resilience::validate(&resilience, target.as_ref(), &options, workload.as_ref(), has_programs)?;
@@ -262,6 +273,7 @@ impl Plan {
             sequences: &sequences,
             has_jobs: workload.requires().contains(&Capability::Jobs),
             has_locks: workload.operations().iter().any(|operation| operation.name() == "acquire"),
+            has_scenarios: scenarios.is_some(),
             fault_files: &args.fault_file,
             schedule: args.replayed.as_ref(),
             seed,
@@ -300,6 +312,7 @@ impl Plan {
             target,
             workload: Arc::from(workload),
             custom: custom.map(Arc::new),
+            scenarios,
             settings,
             nodes,
             concurrency,

@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 
+use aho_corasick::AhoCorasick;
 use checkers::{Event, Value};
 use results::internal::MESSAGES;
 use serving::stepped::EVENTS;
@@ -37,6 +38,8 @@ const QUOTING_FIELDS: [&str; 8] = ["log_tail", "what", "status", "text", "reason
 #[derive(Clone, Default)]
 pub(crate) struct Secrets {
     spellings: Vec<String>,
+    /// Finds their starts in one pass, since scenarios can create hundreds of tokens.
+    starts: Option<AhoCorasick>,
     /// The passwords of a deployment that are ordinary words. They are masked only where they stand as secrets.
     words: Vec<String>,
 }
@@ -45,7 +48,8 @@ impl Secrets {
     /// Returns those that the setup of a cluster has created. Only the process of the run knows them.
     pub(crate) fn of_setup(target: &dyn Adapter) -> Self {
         let secrets = target.capabilities().formation.map(|it| it.setup_secrets()).unwrap_or_default();
-        Self::new(&Vec::from_iter(secrets.into_values()))
+        let tokens = target.capabilities().own_requests.map(|it| it.tokens()).unwrap_or_default();
+        Self::new(&Vec::from_iter(secrets.into_values().chain(tokens)))
     }
 
     /// Returns those that were read from a variable or a file. The user keeps them out of every other file, so a run
@@ -67,12 +71,16 @@ impl Secrets {
     fn sorted(mut self) -> Self {
         self.spellings.sort_by(|one, other| (other.len(), other).cmp(&(one.len(), one)));
         self.spellings.dedup();
+        let starts = self.spellings.iter().map(|secret| telling_start(secret));
+        self.starts =
+            self.spellings.first().map(|_| AhoCorasick::new(starts).expect("fewer than 2^31 states"));
         self
     }
 
     pub(crate) fn new(values: &[String]) -> Self {
         let long = values.iter().filter(|value| value.len() >= MIN_SECRET_BYTES);
-        Secrets { spellings: long.flat_map(|value| spellings(value)).collect(), words: Vec::new() }.sorted()
+        Secrets { spellings: long.flat_map(|value| spellings(value)).collect(), ..Secrets::default() }
+            .sorted()
     }
 
     pub(crate) fn of_deployment(secrets: &DeploymentSecrets) -> Self {
@@ -206,20 +214,16 @@ impl Secrets {
 
     /// Returns where the secrets or their starts are. Spellings share their start, so none is masked before all are found.
     fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
-        let text = String::from_utf8_lossy(bytes);
         let mut places = Vec::from_iter(self.words.iter().flat_map(|word| deployed::places_of(word, bytes)));
-        for secret in self.spellings.iter().filter(|secret| text.contains(telling_start(secret))) {
-            let start = telling_start(secret).as_bytes();
-            for at in (0..bytes.len()).filter(|at| bytes[*at] == start[0] && bytes[*at..].starts_with(start))
-            {
-                let same =
-                    bytes[at..].iter().zip(secret.bytes()).take_while(|(one, other)| **one == *other).count();
-                let part = &secret[..secret.floor_char_boundary(same)];
-                // The last backslash may begin an escape in JSON, and the last quote may end the string.
-                let length =
-                    if same < secret.len() { part.trim_end_matches(['\\', '"']).len() } else { same };
-                places.push(at..at + length);
-            }
+        for found in self.starts.iter().flat_map(|starts| starts.find_overlapping_iter(bytes)) {
+            let secret = &self.spellings[found.pattern().as_usize()];
+            let at = found.start();
+            let same =
+                bytes[at..].iter().zip(secret.bytes()).take_while(|(one, other)| **one == *other).count();
+            let part = &secret[..secret.floor_char_boundary(same)];
+            // The last backslash may begin an escape in JSON, and the last quote may end the string.
+            let length = if same < secret.len() { part.trim_end_matches(['\\', '"']).len() } else { same };
+            places.push(at..at + length);
         }
         places
     }

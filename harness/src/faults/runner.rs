@@ -14,6 +14,7 @@
 //! | `triggers` | waits for elections, restarts, log lines and traffic |
 //! | `file_points` | stops servers at a file operation |
 //! | `call_points` | holds a network call |
+//! | `requests` | takes the point of a step from the scenarios |
 //! | `first_start` | stops a server before the load, while it creates its files |
 //! | `effect` | waits until a fault has had its effect |
 //! | `kept_data` | copies the files that a crash has left |
@@ -61,6 +62,7 @@ mod pacer;
 mod partitions;
 pub(crate) mod parts;
 mod processes;
+mod requests;
 mod restarts;
 mod rolling;
 mod selection;
@@ -152,6 +154,7 @@ pub struct FaultRunner {
     pub(crate) restarts: Restarts,
     pub(crate) jobs: JobGate,
     call_points: CallPoints,
+    pub(crate) requests: requests::Requests,
     pub(crate) parts: Arc<Parts>,
     named_processes: NamedProcesses,
     node_faults: NodeFaults,
@@ -194,6 +197,7 @@ impl FaultRunner {
             restarts: Restarts::new(Arc::clone(&cluster), Arc::clone(&processes)),
             jobs: JobGate::default(),
             call_points: CallPoints::default(),
+            requests: Default::default(),
             parts: Arc::default(),
             link_faults: LinkFaults::new(links, cluster.adapter().about().has_independent_servers),
             node_faults: NodeFaults::new(

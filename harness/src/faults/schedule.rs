@@ -148,7 +148,16 @@ impl Step {
     /// Returns whether the fault affects only the connection of the call that the step waits for.
     pub(crate) fn acts_on_one_call(&self) -> bool {
         let suits = matches!(&self.fault, Fault::Network { kind, .. } if [RESET, CLOSE, LATE].contains(&kind.as_str()));
-        suits && self.call_point().is_some()
+        suits && (self.call_point().is_some() || self.is_inside_request())
+    }
+
+    pub(crate) fn is_inside_request(&self) -> bool {
+        self.after == Some(Trigger::Request)
+    }
+
+    /// Returns its fault and its place, as in `kill@api`.
+    pub(crate) fn placed_label(&self) -> String {
+        format!("{}@{}", self.fault.label(), self.place_name().unwrap_or_default())
     }
 
     /// Returns the seed for the choices made while the step runs, which a replay repeats.

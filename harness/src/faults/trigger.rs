@@ -31,6 +31,8 @@ pub(crate) enum Trigger {
     Job(JobPoint),
     /// A client holds a lock. A partition of one client then cuts off that one.
     Lock,
+    /// A request of a scenario reaches the point that the workload has chosen. The step is then repeated.
+    Request,
 }
 
 /// A point within a job function.
@@ -84,6 +86,7 @@ impl std::str::FromStr for Trigger {
             None if text == "connection" => Ok(Trigger::Connection),
             None if text == "job" => Ok(Trigger::Job(JobPoint::Start)),
             None if text == "job-end" => Ok(Trigger::Job(JobPoint::End)),
+            None if text == "request" => Ok(Trigger::Request),
             None if text == "lock" => Ok(Trigger::Lock),
             None if text == "transfer" => transfer(None),
             Some(("transfer", size)) => transfer(Some(size)),
@@ -94,7 +97,7 @@ impl std::str::FromStr for Trigger {
             Some(("before" | "after", _)) => text.parse().map(Trigger::File),
             _ => Err(format!(
                 "unknown trigger `{text}`; use `election`, `recovery`, `connection`, `transfer[:BYTES]`, `job`, \
-                 `job-end`, `lock`, `log:TEXT` to wait for TEXT in a server log, a network call such as `after:call(EXEC)`, \
+                 `job-end`, `lock`, `request`, `log:TEXT` to wait for TEXT in a server log, a network call such as `after:call(EXEC)`, \
                  or a file operation such as `after:rename(snap/*)`"
             )),
         }
@@ -111,6 +114,7 @@ impl std::fmt::Display for Trigger {
             Trigger::Call(point) => point.fmt(f),
             Trigger::Job(JobPoint::Start) => f.write_str("job"),
             Trigger::Job(JobPoint::End) => f.write_str("job-end"),
+            Trigger::Request => f.write_str("request"),
             Trigger::Lock => f.write_str("lock"),
             Trigger::Connection => f.write_str("connection"),
             Trigger::Transfer(bytes) => write!(f, "transfer:{bytes}"),

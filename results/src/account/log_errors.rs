@@ -11,6 +11,7 @@ use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
 use crate::record::server_reports::logs::is_complaint;
 use crate::record::store::{file, read_file};
+use crate::text::colors::without_colors;
 use crate::text::stable::stable;
 use crate::text::words::{clean, number};
 
@@ -105,7 +106,7 @@ fn read_from(path: &Path, start: u64) -> Option<String> {
     let mut bytes = Vec::new();
     let mut log = File::open(path).ok()?;
     log.seek(SeekFrom::Start(start)).and_then(|_| log.take(MAX_BYTES).read_to_end(&mut bytes)).ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned())
+    Some(without_colors(&String::from_utf8_lossy(&bytes)))
 }
 
 fn most_frequent(text: &str, has_faults: bool) -> Option<(u64, &str)> {

@@ -20,5 +20,6 @@ pub(crate) mod log_step;
 pub(crate) mod maelstrom;
 pub mod overview;
 pub(crate) mod promise;
+pub(crate) mod scenarios;
 pub(crate) mod suite_run;
 pub(crate) mod wording;

@@ -63,6 +63,12 @@ pub(crate) struct Answers<'h> {
 
 pub(crate) fn error<'h>(completion: &EventRef<'h>) -> Cow<'h, str> {
     match completion.error() {
+        // The answer to a step of a scenario.
+        Some(error)
+            if let (Some(request), Some(body)) = (error["request"].as_str(), error["body"].as_str()) =>
+        {
+            format!("{request} gave {} {body}", error["status"]).into()
+        }
         Some(error) => error.as_str().map_or_else(|| error.to_string().into(), Cow::Borrowed),
         None => "no error message".into(),
     }

@@ -1,6 +1,7 @@
 //! One failure of a run, as `results.json` has it.
 
 use checkers::CheckResult;
+use checkers::internal::scenarios::Case;
 use serde::{Deserialize, Serialize};
 
 use crate::judgement::kind::{FailureKind, Gap};
@@ -24,12 +25,15 @@ pub struct Failure {
     /// The fingerprints of the strongest anomaly in its run, if it is a weaker one.
     #[serde(skip)]
     pub follows: Vec<String>,
+    /// The fingerprint of the violation in its run's scenarios that has the same wrong fields.
+    #[serde(skip)]
+    pub goes_with: Option<String>,
     /// What happened.
     pub sentence: String,
     /// The nodes that showed it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
-    /// The fact of a broken invariant, or the message of an assertion.
+    /// The fact of a broken invariant, the message of an assertion, or the requests of a scenario.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
     /// The source file of a client program or a worker that has the assertion. It is empty if they named none.
@@ -65,6 +69,7 @@ impl Failure {
             fingerprint: format!("{name}: {detail}"),
             aliases: Vec::new(),
             follows: Vec::new(),
+            goes_with: None,
             sentence,
             nodes: Vec::new(),
             subject: None,
@@ -88,6 +93,16 @@ impl Failure {
     /// Returns whether a checker found it in the history.
     pub fn is_anomaly(&self) -> bool {
         self.kind == FailureKind::Anomaly
+    }
+
+    /// Returns whether it is a violation by certain requests of a scenario.
+    pub fn is_of_scenario(&self) -> bool {
+        self.is_anomaly() && self.subject.is_some()
+    }
+
+    /// Returns whether it is this violation.
+    pub fn is_case(&self, case: &Case) -> bool {
+        self.name == case.anomaly && self.subject.as_ref() == Some(&case.subject)
     }
 
     /// Adds failures to the result of the check that found them.

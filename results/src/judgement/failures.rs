@@ -15,7 +15,7 @@ use super::failure::Failure;
 use super::headline::is_violation;
 use super::kind::{FailureKind, Gap};
 use super::rules::{distinct_failures, early_end, gaps, recovery};
-use crate::record::evidence::{NOT_LINEARIZABLE, anomaly};
+use crate::record::evidence::{NOT_LINEARIZABLE, anomaly, quoted};
 use crate::record::exit_code;
 use crate::record::headline::IMPLIED;
 use crate::record::limits::Limit;
@@ -23,6 +23,7 @@ use crate::record::mentions::with_clients;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
 use crate::record::run_results::RunResults;
+use crate::record::scenarios::scenario_cases;
 
 /// Everything that keeps a run from passing. A run that is not valid has a failure or a gap.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -36,7 +37,8 @@ pub struct Judgement {
 impl Judgement {
     /// Collects the failures and gaps of a checked run.
     pub fn of(results: &RunResults, history: &History, log: &NemesisLog) -> Self {
-        let mut failures = anomalies(results, history);
+        let mut failures = of_scenarios(results);
+        failures.extend(anomalies(results, history));
         failures.extend(attached(results));
         let exits = exits::all(history, log, &results.plan());
         let has_crashed = exits.iter().any(|exit| exit.excuse.is_none());
@@ -87,10 +89,26 @@ pub(crate) fn passes_with_log_error(results: &RunResults) -> bool {
     results.exit_code == exit_code::VALID && !attached(results).is_empty()
 }
 
+/// Returns one failure for each pair, action or look. A service has many independent defects of one kind.
+fn of_scenarios(results: &RunResults) -> Vec<Failure> {
+    let evidence = results.checker(checkers::internal::scenarios::NAME).map_or(&[][..], |it| &it.evidence);
+    let mut failures: Vec<Failure> = Vec::new();
+    for (case, evidence) in scenario_cases(results).into_iter().zip(evidence) {
+        let sentence = crate::text::words::sentence(evidence.sentence());
+        let mut failure = Failure::named(FailureKind::Anomaly, &case.anomaly, &case.subject, sentence);
+        failure.time = quoted(evidence).last().map(|it| it.call_time);
+        failure.goes_with = case.goes_with.and_then(|lead| Some(failures.get(lead)?.fingerprint.clone()));
+        failure.subject = Some(case.subject);
+        failures.push(failure);
+    }
+    failures
+}
+
 /// Returns one failure for each kind of violation in the history, starting with that of the headline.
 fn anomalies(results: &RunResults, history: &History) -> Vec<Failure> {
     let Some(headline) = &results.headline else { return Vec::new() };
-    let own_names: BTreeSet<String> = attached(results).into_iter().map(|it| it.name).collect();
+    let own_names: BTreeSet<String> =
+        attached(results).into_iter().chain(of_scenarios(results)).map(|it| it.name).collect();
     let mut names = reported_anomalies(results);
     names.retain(|name| !own_names.contains(name) && !is_allowed(results, name));
     if names.is_empty() && !own_names.contains(&headline.anomaly) {

@@ -61,7 +61,8 @@ fn few_operations(results: &RunResults) -> Option<String> {
 fn little_time(results: &RunResults) -> Option<String> {
     // The whole run is no measure, because clients are idle while the system starts and settles.
     let plan = results.plan();
-    let rate = plan.rate?;
+    // With `tries`, the load of scenarios ends before its time limit.
+    let rate = plan.rate.filter(|_| plan.workload != checkers::internal::scenarios::NAME)?;
     let load = plan.time_limit_ms? as f64 / 1e3;
     let (served, what) = if results.stats.operations.by_f.contains_key("acquire") {
         (results.checker(SERVICE)?.details.get(LOCK_SECONDS)?.as_u64()?, "The lock was granted or held")

@@ -8,6 +8,8 @@ use crate::record::run_results::RunResults;
 use crate::text::words::{duration, moment, sentence};
 use crate::text::{visible_command, visible_lines};
 
+const PAGE_COLUMNS: usize = 120;
+
 fn escaped(text: &str) -> String {
     markdown(text, 1000)
 }
@@ -71,13 +73,23 @@ impl Explanation {
                 it.text.clone() + it.remark(),
             ]
         });
-        blocks.extend(table(["Time", "Client", "Node", "Operation"], operations));
+        if self.comparison.is_empty() {
+            blocks.extend(table(["Time", "Client", "Node", "Operation"], operations));
+        } else {
+            let parts = [self.request_lines(PAGE_COLUMNS), self.comparison_lines(PAGE_COLUMNS)];
+            blocks.push(
+                fenced("text", &parts.map(|lines| lines.join("\n")).join("\n\n")).trim_end().to_owned(),
+            );
+        }
         blocks.extend(table(["What led to it"], self.cause.iter().map(|line| [line.clone()])));
         let groups = self.groups.iter().map(|it| {
             let longest = it.longest.map(|gap| duration(gap) + if it.sampled { " or more" } else { "" });
             [it.title.clone(), it.amount.clone(), longest.unwrap_or_default()]
         });
-        blocks.extend(table(["Violation", "How many", "Longest"], groups).filter(|_| self.groups.len() > 1));
+        blocks.extend(
+            table(["Violation", "How many", "Longest"], groups)
+                .filter(|_| self.groups.len() > 1 && self.comparison.is_empty()),
+        );
         blocks.extend(self.next_step.iter().map(|step| format!("**Next step:** {}", escaped(step))));
         blocks
     }

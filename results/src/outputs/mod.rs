@@ -9,6 +9,7 @@
 //! | `deployment` | the containers of a run, for both the report and `ISSUE.md` |
 
 pub(crate) mod brief;
+mod comparison;
 pub(crate) mod deployment;
 pub(crate) mod issue;
 pub(crate) mod page;

@@ -46,6 +46,7 @@ pub mod nemesis;
 pub(crate) mod old_data;
 pub(crate) mod parts;
 pub(crate) mod run_results;
+pub(crate) mod scenarios;
 pub(crate) mod server_events;
 pub(crate) mod server_reports;
 pub(crate) mod stalls;

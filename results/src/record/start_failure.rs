@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::text::colors::without_colors;
 use crate::text::shorten;
 use crate::text::stack_trace::abridged;
 use crate::text::words::upper_first;
@@ -81,7 +82,7 @@ fn last_lines(log: &str) -> Vec<String> {
     let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
     let lines = abridged(&lines);
     let last = &lines[lines.len().saturating_sub(MAX_LINES)..];
-    last.iter().map(|line| shorten(line, MAX_LINE_CHARS)).collect()
+    last.iter().map(|line| shorten(&without_colors(line), MAX_LINE_CHARS)).collect()
 }
 
 impl StartFailure {

@@ -1,5 +1,6 @@
 //! Escapes, shortens and wraps untrusted text for display.
 
+pub(crate) mod colors;
 pub(crate) mod stable;
 pub(crate) mod stack_trace;
 pub(crate) mod words;

@@ -13,6 +13,7 @@ use super::hunting::Hunting;
 use crate::adapter::attachment::Attachment;
 use crate::adapter::formation::Formation;
 use crate::adapter::membership::Membership;
+use crate::adapter::own_requests::OwnRequests;
 use crate::adapter::service::{RestartPolicy, Service};
 use crate::existing_servers::footprint::Footprint;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
@@ -54,6 +55,9 @@ pub struct Capabilities<'a> {
     /// Its nodes have different roles.
     #[doc(hidden)]
     pub service: Option<&'a dyn Service>,
+    /// Its file can list requests of the tested service.
+    #[doc(hidden)]
+    pub own_requests: Option<&'a dyn OwnRequests>,
     /// A platform starts its nodes.
     #[doc(hidden)]
     pub attachment: Option<&'a dyn Attachment>,

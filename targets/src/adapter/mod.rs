@@ -96,6 +96,7 @@ pub(crate) mod formation;
 mod guarantees;
 mod hunting;
 pub(crate) mod membership;
+pub(crate) mod own_requests;
 mod queries;
 #[doc(hidden)]
 pub mod secrets;

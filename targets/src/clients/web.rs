@@ -4,9 +4,9 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue, TRANSFER_ENCODING};
+use hyper::header::{AUTHORIZATION, CONNECTION, HOST, HeaderName, HeaderValue, TRANSFER_ENCODING};
 use hyper::http::uri::Authority;
-use hyper::{Method, Request, Response, Uri};
+use hyper::{Method, Request, Response, Uri, Version};
 use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 
@@ -71,6 +71,15 @@ pub(crate) enum BodyEnd {
     Close,
 }
 
+/// What a response says besides its status and its body.
+pub(crate) struct Head {
+    /// With names in lower case.
+    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) end: BodyEnd,
+    /// Whether the server keeps the connection open.
+    pub(crate) is_reusable: bool,
+}
+
 /// A persistent HTTP connection that sends one request at a time.
 pub struct WebConnection {
     sender: SendRequest<Full<Bytes>>,
@@ -115,19 +124,24 @@ impl WebConnection {
         Ok(self.exchange(ask).await?.0)
     }
 
-    /// Like [`fetch`](Self::fetch), but also returns how the end of the body was recognized.
-    pub(crate) async fn exchange(
-        &mut self,
-        ask: &HttpRequest,
-    ) -> Result<(HttpResponse, BodyEnd), ClientError> {
+    /// Like [`fetch`](Self::fetch), but also returns the headers.
+    pub(crate) async fn exchange(&mut self, ask: &HttpRequest) -> Result<(HttpResponse, Head), ClientError> {
         let response = self.send(ask).await?;
         let status = response.status().as_u16();
         let is_marked = response.body().size_hint().exact().is_some()
             || response.headers().contains_key(TRANSFER_ENCODING);
+        let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+        let is_last =
+            response.headers().get(CONNECTION).is_some_and(|it| text(it).eq_ignore_ascii_case("close"));
+        let head = Head {
+            headers: response.headers().iter().map(|(name, value)| (name.to_string(), text(value))).collect(),
+            end: if is_marked { BodyEnd::Marked } else { BodyEnd::Close },
+            is_reusable: is_marked && !is_last && response.version() == Version::HTTP_11,
+        };
         let body = Limited::new(response.into_body(), MAX_BODY).collect().await;
         let body = body.map_err(ClientError::unanswered)?.to_bytes();
         let response = HttpResponse { status, body: String::from_utf8_lossy(&body).into_owned() };
-        Ok((response, if is_marked { BodyEnd::Marked } else { BodyEnd::Close }))
+        Ok((response, head))
     }
 
     /// Sends a request whose response is an unbounded stream of lines.
@@ -164,6 +178,10 @@ impl WebConnection {
         *request.method_mut() = method;
         *request.uri_mut() = path;
         request.headers_mut().insert(HOST, self.host.clone());
+        // hyper leaves it out, and some servers then answer 411.
+        if body.is_empty() && [Method::POST, Method::PUT, Method::PATCH].contains(request.method()) {
+            request.headers_mut().insert(hyper::header::CONTENT_LENGTH, HeaderValue::from_static("0"));
+        }
         if let Some(authorization) = &self.authorization {
             request.headers_mut().insert(AUTHORIZATION, authorization.clone());
         }

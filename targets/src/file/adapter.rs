@@ -22,6 +22,7 @@ use super::template::Scope;
 use super::validate::placeholder_cluster;
 use super::{FileError, FileTarget, Stage, command, option_error};
 use crate::adapter::membership::Membership;
+use crate::adapter::own_requests::Destination;
 use crate::adapter::secrets::Referred;
 use crate::adapter::service::RestartPolicy;
 use crate::adapter::{
@@ -208,6 +209,7 @@ impl Adapter for FileTarget {
             formation: Some(self),
             inspection: Some(self),
             user_programs: Some(self),
+            own_requests: Some(self),
             drills: Some(self),
             membership: self.definition.membership.as_ref().map(|_| self as &dyn Membership),
             ..Capabilities::default()
@@ -336,6 +338,10 @@ impl Lifecycle for FileTarget {
         // Use a process number that no workload client will reach.
         let process = Process::client(Process::MAX_CLIENT.into()).unwrap_or(Process::NEMESIS);
         match self.client(cluster, 0, process, options)? {
+            FileClient::Store(_) if self.definition.client.http().is_some() => self
+                .begin_session(Destination { cluster, home: 0, options })
+                .await
+                .map_err(|error| error.reason),
             // The status probe has already connected with this protocol.
             FileClient::Store(_) => Ok(()),
             FileClient::Program(mut client) => client.try_to_start().await,
@@ -367,7 +373,7 @@ impl Inspection for FileTarget {
     }
 
     fn has_sent_unmarked_body(&self) -> bool {
-        self.definition.client.http().is_some_and(super::http::Rules::has_unmarked_body)
+        self.definition.client.session.has_unmarked_body.load(Relaxed)
     }
 }
 

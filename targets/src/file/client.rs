@@ -7,6 +7,9 @@ use workloads::internal::{Field, FileError, Location, Text};
 
 use super::http::{Http, Rules};
 use super::probes::Primary;
+use super::request::sender::Surroundings;
+use super::request::session::{self, Session};
+use super::scenario::Scenarios;
 use super::template::{Scope, Templates};
 use crate::clients::DRIVERS;
 use crate::clients::driver::{ANY_OR_PRIMARY, Driver, Settings};
@@ -25,6 +28,9 @@ pub struct ClientDefinition {
     protocol: ProtocolDefinition,
     /// The fields that count as absent if they are empty.
     optional_fields: Vec<&'static str>,
+    pub(super) session: Arc<Session>,
+    /// Whether the file's `[client]` table stands behind it.
+    is_used: bool,
 }
 
 #[derive(Debug)]
@@ -70,11 +76,15 @@ impl ProtocolDefinition {
                 Self::BuiltIn { driver, fields }
             }
             ProtocolName::Http => {
-                allow(&["anywhere", "read", "write", "cas", "add", "elements"])?;
+                let rules = ["anywhere", "read", "write", "cas", "add", "elements"];
+                allow(&[&rules[..], &session::FIELDS].concat()).map_err(|error| FileError {
+                    reason: format!("{}; any other request belongs in a [scenario.NAME] table", error.reason),
+                    ..error
+                })?;
                 Self::Http(Arc::new(Rules::read(table)?))
             }
             ProtocolName::Program => {
-                allow(&["command", "cas"])?;
+                allow(&[&["command", "cas"][..], &session::FIELDS].concat())?;
                 Self::program(table)?
             }
         })
@@ -107,9 +117,10 @@ impl ClientDefinition {
 
     /// The same for a role that is another target. It has its own address and clients, which a program may replace.
     pub(super) fn read_of_target(table: &Field) -> Result<Self, FileError> {
-        table.table(&["role", "protocol", "command", "cas"])?;
+        table.table(&["role", "protocol", "command", "cas", "once"])?;
         let has_protocol = table.optional("protocol", |field| field.choice(&[("json-lines", ())]))?.is_some();
-        let absent = Self::absent(None, &table.at);
+        let session = Arc::new(Session::read(table)?);
+        let absent = ClientDefinition { session, is_used: true, ..Self::absent(None, &table.at) };
         if !has_protocol && table.get("command").is_none() {
             return Ok(absent);
         }
@@ -126,6 +137,8 @@ impl ClientDefinition {
             reads: None,
             protocol: ProtocolDefinition::Absent,
             optional_fields: Vec::new(),
+            session: Arc::default(),
+            is_used: false,
         }
     }
 
@@ -145,6 +158,8 @@ impl ClientDefinition {
             reads: table.text_of("reads")?,
             protocol,
             optional_fields: Vec::new(),
+            session: Arc::new(Session::read(table)?),
+            is_used: true,
         })
     }
 
@@ -314,11 +329,9 @@ impl ClientDefinition {
         let settings = self.settings(templates, scope)?;
         Ok(Transport::Store(match &self.protocol {
             ProtocolDefinition::BuiltIn { driver, .. } => (driver.build)(&settings),
-            ProtocolDefinition::Http(rules) => Arc::new(Http {
-                rules: Arc::clone(rules),
-                templates: Arc::clone(templates),
-                scope: scope.clone(),
-            }),
+            ProtocolDefinition::Http(rules) => {
+                Arc::new(Http { rules: Arc::clone(rules), around: self.surroundings(templates, scope) })
+            }
             ProtocolDefinition::Program { command, .. } => {
                 return Ok(Transport::Program(templates.render_all(command, scope)?));
             }
@@ -345,21 +358,26 @@ impl ClientDefinition {
         })
     }
 
-    /// Returns the requests, if the protocol is HTTP.
-    pub(super) fn http_rules(&self) -> Option<&Rules> {
-        match &self.protocol {
-            ProtocolDefinition::Http(rules) => Some(rules),
-            _ => None,
-        }
+    pub(super) fn is_used(&self) -> bool {
+        self.is_used
+    }
+
+    pub(super) fn surroundings(&self, templates: &Arc<Templates>, scope: &Scope) -> Surroundings {
+        let session = Arc::clone(&self.session);
+        Surroundings { session, templates: Arc::clone(templates), scope: scope.clone(), dir: scope.here() }
     }
 
     /// Checks every template except the address for one node.
-    pub fn check(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<(), FileError> {
+    pub(super) fn check(
+        &self,
+        templates: &Arc<Templates>,
+        scope: &Scope,
+        scenarios: &Scenarios,
+    ) -> Result<(), FileError> {
         self.transport(templates, scope)?;
-        match &self.protocol {
-            ProtocolDefinition::Http(rules) => rules.check(templates, scope),
-            _ => Ok(()),
-        }
+        let kept = self.session.check(templates, scope)?;
+        scenarios.check(templates, scope, &kept)?;
+        self.http().map_or(Ok(()), |rules| rules.check(templates, scope, &kept))
     }
 }
 

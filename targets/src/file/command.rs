@@ -20,6 +20,11 @@ pub(super) struct Output {
 }
 
 impl Output {
+    /// Returns whether the beginning of the standard output may be missing.
+    pub fn is_cut(&self) -> bool {
+        self.stdout.len() >= MAX_OUTPUT_BYTES
+    }
+
     /// Returns the last line, because warnings and stack traces come before the cause.
     pub fn cause(&self) -> String {
         let last = [&self.stderr, &self.stdout].into_iter().find_map(|text| text.trim().lines().next_back());

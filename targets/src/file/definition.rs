@@ -17,6 +17,7 @@ use super::members::MembershipDefinition;
 use super::node::{NodeDefinition, node_name};
 use super::option::{self, OptionDefinition};
 use super::probes::Primary;
+use super::scenario::{self, Scenarios};
 use super::template::Peers;
 use super::workload_defaults::WorkloadDefaults;
 use crate::adapter::HuntSettings;
@@ -30,6 +31,8 @@ const FIELDS: &[&str] = &[
     "summary",
     "workloads",
     "workload",
+    scenario::TABLE,
+    scenario::API_OPERATIONS,
     "workload_defaults",
     "changed_settings",
     "min_nodes",
@@ -61,6 +64,7 @@ pub struct Definition {
     pub summary: String,
     pub workloads: Vec<&'static str>,
     pub own_workloads: OwnWorkloads,
+    pub(super) scenarios: Arc<Scenarios>,
     pub workload_defaults: WorkloadDefaults,
     pub changed_settings: ChangedSettings,
     pub default_nodes: Option<usize>,
@@ -149,6 +153,16 @@ impl Definition {
         // One server has no replica to compare with. Released files for Redis and client programs may name it anyway.
         let may_compare = *nodes.end() > 1 || client.driver().is_none_or(|driver| driver.name == "redis");
         offered.retain(|name| *name != "convergence" || may_compare);
+        let scenarios = if client.is_used() { Scenarios::read(top)? } else { Scenarios::default() };
+        if !scenarios.is_empty() {
+            // A program with the functions of scenarios need not know any other operation.
+            offered.retain(|_| !client.is_program());
+        } else if offered.is_empty() && client.http().is_some() {
+            return Err(top.get("client").unwrap_or(top).at.error(
+                "these requests support no workload; define `read` and `write` (and optionally `cas`) \
+                 for registers, `add` and `elements` for a set, or a [scenario.NAME] table",
+            ));
+        }
         let own_workloads = OwnWorkloads::read(top, base_dir, offered)?;
         let mut options = top.each_of("options", option::read)?;
         let cluster = ClusterDefinition::read(top.get("cluster"), source, base_dir)?;
@@ -161,6 +175,7 @@ impl Definition {
             summary: summary(top)?,
             workloads: own_workloads.offered(top)?,
             own_workloads,
+            scenarios: Arc::new(scenarios),
             workload_defaults: WorkloadDefaults::read(top)?,
             changed_settings: ChangedSettings::read(top)?,
             default_nodes: default_nodes(top, &nodes)?,

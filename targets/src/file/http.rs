@@ -1,29 +1,29 @@
 //! The `http` protocol: the target file defines each request and how to interpret its response.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::Value;
 use minijinja::value::{Serde, Value as Named};
-use serde::de::IgnoredAny;
 use workloads::client::MISTAKE;
-use workloads::internal::{Field, FileError, Text};
-use workloads::internal::{Outcome, Perform};
+use workloads::internal::{Field, FileError, Outcome, Perform};
 use workloads::{Capability, Client, Op};
 
-use super::probes::response_variables;
+use super::request::render::{Kept, Renderer};
+use super::request::reply::{ACCEPTED, Meaning};
+use super::request::sender::{Answered, SendError, Sender, Surroundings};
+use super::request::{Purpose, Request as Rule, Way};
 use super::template::{Scope, Templates};
 use crate::client_program::Programs;
 use crate::clients::error::ClientError;
 use crate::clients::protocol::{Connection, Protocol};
 use crate::clients::store::{Request, from_text};
-use crate::clients::web::{BodyEnd, HttpRequest, HttpResponse, WebConnection};
+use crate::clients::web::{HttpRequest, WebConnection};
 use crate::types::NodeStatus;
 
-/// The status of a request that the server has not finished, and may never finish.
-const ACCEPTED: u16 = 202;
+const REMEDY: &str = "correct `value` or `unknown` in the target file";
 
 /// The requests that the file defines. All others are rejected.
 #[derive(Debug)]
@@ -33,33 +33,18 @@ pub struct Rules {
     cas: Option<Rule>,
     add: Option<Rule>,
     elements: Option<Rule>,
-    /// Whether a body that was needed has ended only with its connection.
-    has_unmarked_body: AtomicBool,
+    /// The numbers of changes that all clients have begun and ended.
+    begun: AtomicU64,
+    ended: AtomicU64,
 }
 
-/// The definition of one request.
-#[derive(Debug)]
-struct Rule {
-    method: String,
-    path: Text,
-    headers: Vec<(String, Text)>,
-    body: Option<Text>,
-    /// Status codes that mean success. If empty, any 2xx code except 202 does.
-    ok: Vec<u16>,
-    /// Status codes that mean the request had no effect and never will.
-    fail: Vec<u16>,
-    /// Status codes that mean the request had no effect, but another node may serve it.
-    elsewhere: Vec<u16>,
-    /// Status codes that mean the key does not exist.
-    absent: Vec<u16>,
-    /// An expression that is true if the outcome is unknown, whatever the status.
-    unknown: Option<Text>,
-    /// An expression that is false if the request was rejected despite a success status.
-    done: Option<Text>,
-    /// An expression that is true if a rejected request has lost against another client.
-    contention: Option<Text>,
-    /// An expression that extracts the value read. The default is the whole body.
-    value: Option<Text>,
+/// A change that is under way, also until its timeout.
+struct Change<'a>(&'a Rules);
+
+impl Drop for Change<'_> {
+    fn drop(&mut self) {
+        self.0.ended.fetch_add(1, Relaxed);
+    }
 }
 
 impl Rules {
@@ -67,39 +52,33 @@ impl Rules {
         self.cas.is_some()
     }
 
-    pub fn has_unmarked_body(&self) -> bool {
-        self.has_unmarked_body.load(Relaxed)
+    fn begin_change(&self) -> Change<'_> {
+        self.begun.fetch_add(1, Relaxed);
+        Change(self)
     }
 
     /// Parses the request definitions in `[client]`.
     pub fn read(table: &Field) -> Result<Self, FileError> {
-        let rule = |name, method| table.optional(name, |field| Rule::read(field, method));
+        let read = |name| table.optional(name, |field| Rule::read(field, Purpose::StoreRead));
         let change = |name, method| {
-            let Some(rule) = rule(name, method)? else { return Ok(None) };
             // `absent` counts as success, so on a write it would record a change that never happened.
-            let absent = table.get(name).and_then(|field| field.get("absent"));
-            absent.map_or(Ok(Some(rule)), |absent| {
-                Err(absent.at.error(
+            if let Some(absent) = table.get(name).and_then(|field| field.get("absent")) {
+                return Err(absent.at.error(
                     "`absent` is only allowed for `read` and `elements`; if this status means that the \
                      write was rejected, list it in `fail`",
-                ))
-            })
+                ));
+            }
+            table.optional(name, |field| Rule::read(field, Purpose::StoreChange(method)))
         };
-        let rules = Rules {
-            read: rule("read", "GET")?,
+        Ok(Rules {
+            read: read("read")?,
             write: change("write", "PUT")?,
             cas: change("cas", "POST")?,
             add: change("add", "POST")?,
-            elements: rule("elements", "GET")?,
-            has_unmarked_body: AtomicBool::new(false),
-        };
-        if rules.workloads().is_empty() {
-            return Err(table.at.error(
-                "these requests support no workload; define `read` and `write` (and optionally `cas`) \
-                 for registers, or `add` and `elements` for a set",
-            ));
-        }
-        Ok(rules)
+            elements: read("elements")?,
+            begun: AtomicU64::new(0),
+            ended: AtomicU64::new(0),
+        })
     }
 
     pub fn workloads(&self) -> Vec<&'static str> {
@@ -122,24 +101,28 @@ impl Rules {
     }
 
     /// Returns a request that stores `value`, and one that shows it.
-    pub fn write_and_read(
-        &self,
-        value: &Value,
-        templates: &Templates,
-        scope: &Scope,
-    ) -> Option<[HttpRequest; 2]> {
+    pub(super) fn write_and_read(&self, value: &Value, around: &Surroundings) -> Option<[HttpRequest; 2]> {
+        let Surroundings { session, templates, scope, .. } = around;
         let key = "r0";
         let pairs = [
             [Request::Add { element: value }, Request::Elements],
             [Request::Write { key, value }, Request::Read { key }],
         ];
-        let render = |request| self.rule(request)?.ask(request, templates, scope).ok();
+        let base = session
+            .base(templates, scope)
+            .ok()
+            .filter(|_| session.login.is_empty() && session.once.is_empty())?;
+        let render = |request| {
+            let Way::Http(http) = &self.rule(request)?.way else { return None };
+            let renderer = Renderer::new(templates, &with_variables(request, scope), Kept::default());
+            renderer.http(http, &base, &session.headers).ok()
+        };
         pairs.into_iter().find_map(|[write, read]| Some([render(write)?, render(read)?]))
     }
 
-    /// Renders each request with sample values to find template errors early.
-    pub fn check(&self, templates: &Templates, scope: &Scope) -> Result<(), FileError> {
-        let (one, two) = (Value::Int(1), Value::Int(2));
+    /// Checks each request with sample values, and with the names that the session keeps.
+    pub fn check(&self, templates: &Templates, scope: &Scope, kept: &[String]) -> Result<(), FileError> {
+        let [one, two] = [1, 2].map(Value::Int);
         for request in [
             Request::Read { key: "r0" },
             Request::Write { key: "r0", value: &one },
@@ -148,151 +131,61 @@ impl Rules {
             Request::Elements,
         ] {
             if let Some(rule) = self.rule(request) {
-                rule.ask(request, templates, scope)?;
-                for expression in
-                    rule.unknown.iter().chain(&rule.done).chain(&rule.contention).chain(&rule.value)
-                {
-                    templates.check_expression(expression)?;
-                }
+                rule.check(templates, &with_variables(request, scope), &mut kept.to_vec())?;
             }
         }
         Ok(())
     }
 }
 
-impl Rule {
-    fn read(field: &Field, default_method: &str) -> Result<Self, FileError> {
-        let table = field.table(&[
-            "method",
-            "path",
-            "headers",
-            "body",
-            "ok",
-            "fail",
-            "elsewhere",
-            "absent",
-            "unknown",
-            "done",
-            "contention",
-            "value",
-        ])?;
-        let statuses = |name| table.list_of(name, |status| status.within(100..=599_u16));
-        Ok(Rule {
-            method: table.text_of("method")?.map_or_else(|| default_method.to_owned(), |method| method.text),
-            path: table.required("path", "for example \"/kv/{{ key }}\"")?.text()?,
-            headers: table.each_of("headers", |name, field| Ok((name.to_owned(), field.text()?)))?,
-            body: table.text_of("body")?,
-            ok: statuses("ok")?,
-            fail: statuses("fail")?,
-            elsewhere: statuses("elsewhere")?,
-            absent: statuses("absent")?,
-            unknown: table.text_of("unknown")?,
-            done: table.text_of("done")?,
-            contention: table.text_of("contention")?,
-            value: table.text_of("value")?,
-        })
-    }
-
-    fn ask(
-        &self,
-        request: Request<'_>,
-        templates: &Templates,
-        scope: &Scope,
-    ) -> Result<HttpRequest, FileError> {
-        let value = |value: &Value| Named::from(Serde(value));
-        let scope = match request {
-            Request::Read { key } => scope.with([("key", Named::from(key))]),
-            Request::Write { key, value: new } => {
-                scope.with([("key", Named::from(key)), ("value", value(new))])
-            }
-            Request::CompareAndSet { key, from, to } => {
-                scope.with([("key", Named::from(key)), ("from", value(from)), ("to", value(to))])
-            }
-            Request::Add { element } => scope.with([("element", value(element))]),
-            _ => scope.clone(),
-        };
-        let header = |(name, text): &(String, Text)| Ok((name.clone(), templates.render(text, &scope)?));
-        Ok(HttpRequest {
-            method: self.method.clone(),
-            path: templates.render(&self.path, &scope)?,
-            headers: self.headers.iter().map(header).collect::<Result<_, FileError>>()?,
-            body: self.body.as_ref().map_or(Ok(String::new()), |body| templates.render(body, &scope))?,
-        })
-    }
-
-    fn is_success(&self, answer: &HttpResponse) -> bool {
-        let status = answer.status;
-        let is_listed = [&self.absent, &self.fail, &self.elsewhere].iter().any(|it| it.contains(&status));
-        let by_default = self.ok.is_empty() && answer.is_success() && status != ACCEPTED;
-        !is_listed && (by_default || self.ok.contains(&status))
-    }
-
-    /// Returns whether the outcome depends on the body of `answer`.
-    fn needs_body(&self, request: Request<'_>, answer: &HttpResponse) -> bool {
-        self.unknown.is_some() || self.is_success(answer) && (request.is_read_only() || self.done.is_some())
-    }
-
-    fn interpret(
-        &self,
-        request: Request<'_>,
-        answer: &HttpResponse,
-        templates: &Templates,
-        scope: &Scope,
-    ) -> Result<Value, ClientError> {
-        let HttpResponse { status, body } = answer;
-        let shown = || format!("{status} {:?}", body.chars().take(200).collect::<String>());
-        let scope = scope.with(response_variables(*status, body));
-        let explain = |error: FileError| format!("{error}; the response was {}", shown());
-        // If the response cannot be interpreted, the outcome is unknown.
-        let holds = |condition: &Option<Text>| {
-            let value = condition.as_ref().map(|text| templates.evaluate(text, &scope)).transpose();
-            let value = value.map_err(|error| ClientError::unanswered(explain(error)))?;
-            Ok::<_, ClientError>(value.map(|value| value.is_true()))
-        };
-        let refusal =
-            || ClientError::refused(shown()).contention_if(holds(&self.contention) == Ok(Some(true)));
-        if holds(&self.unknown)? == Some(true) {
-            return Err(ClientError::unanswered(shown()));
+fn with_variables(request: Request<'_>, scope: &Scope) -> Scope {
+    let value = |value: &Value| Named::from(Serde(value));
+    match request {
+        Request::Read { key } => scope.with([("key", Named::from(key))]),
+        Request::Write { key, value: new } => scope.with([("key", Named::from(key)), ("value", value(new))]),
+        Request::CompareAndSet { key, from, to } => {
+            scope.with([("key", Named::from(key)), ("from", value(from)), ("to", value(to))])
         }
-        if self.absent.contains(status) {
-            return Ok(Value::Nil);
-        }
-        if self.fail.contains(status) {
-            return Err(refusal());
-        }
-        if self.elsewhere.contains(status) {
-            return Err(ClientError::unsent(shown()));
-        }
-        if !self.is_success(answer) {
-            let hint =
-                if *status == ACCEPTED { "; if 202 means that it is done, list it in `ok`" } else { "" };
-            return Err(ClientError::unanswered(format!("unclassified: {}{hint}", shown())));
-        }
-        if holds(&self.done)? == Some(false) {
-            return Err(refusal());
-        }
-        let value = match &self.value {
-            None if body.trim().is_empty() => return Ok(Value::Nil),
-            None => return Ok(from_text(body.trim())),
-            Some(value) => templates.evaluate(value, &scope).map_err(|error| {
-                // A filter such as `int` has refused the value, which must not pass as an outage.
-                let is_mistake = request.is_read_only() && error.reason.starts_with("invalid template");
-                ClientError::unanswered(format!(
-                    "{}{}",
-                    if is_mistake { MISTAKE } else { "" },
-                    explain(error)
-                ))
-            })?,
-        };
-        // JSON narrows the 128-bit integers of the `int` filter.
-        let value = serde_json::to_value(&value).and_then(serde_json::from_value);
-        value.map(parse_strings).map_err(|error| ClientError::unanswered(format!("{MISTAKE}{error}")))
+        Request::Add { element } => scope.with([("element", value(element))]),
+        _ => scope.clone(),
     }
 }
 
-/// Returns whether `body` is empty or only the beginning of a JSON value.
-fn may_be_cut(body: &str) -> bool {
-    serde_json::from_str::<IgnoredAny>(body).is_err_and(|error| error.is_eof())
+fn interpret(rule: &Rule, answered: &Answered, templates: &Templates) -> Result<Value, ClientError> {
+    let Answered { meaning, reply, scope, .. } = answered;
+    match meaning {
+        Meaning::Success => {}
+        Meaning::Absent => return Ok(Value::Nil),
+        Meaning::Refused => {
+            let has_lost = reply.holds(&rule.outcomes.contention, templates, scope) == Ok(Some(true));
+            return Err(ClientError::refused(reply.brief()).contention_if(has_lost));
+        }
+        Meaning::Elsewhere => return Err(ClientError::unsent(reply.brief())),
+        Meaning::Unknown => return Err(ClientError::unanswered(reply.brief())),
+        Meaning::Unlisted => {
+            let hint =
+                if reply.status == ACCEPTED { "; if 202 means that it is done, list it in `ok`" } else { "" };
+            return Err(ClientError::unanswered(format!("unclassified: {}{hint}", reply.brief())));
+        }
+    }
+    let value = match (&rule.value, &reply.json) {
+        (None, Some(pages)) if reply.pages > 1 => return Ok(from_text(&pages.to_string())),
+        (None, _) if reply.text.trim().is_empty() => return Ok(Value::Nil),
+        (None, _) => return Ok(from_text(reply.text.trim())),
+        (Some(value), _) => reply.evaluate(value, templates, scope).map_err(|error| {
+            let problem = format!("{error}; the response was {}", reply.brief());
+            // A filter such as `int` has refused the value, which must not pass as an outage.
+            let is_mistake =
+                rule.purpose == Purpose::StoreRead && error.reason.starts_with("invalid template");
+            ClientError::unanswered(if is_mistake {
+                format!("{MISTAKE}{problem}; {REMEDY}")
+            } else {
+                problem
+            })
+        })?,
+    };
+    let value = serde_json::from_value(value).map(parse_strings);
+    value.map_err(|error| ClientError::unanswered(format!("{MISTAKE}{error}; {REMEDY}")))
 }
 
 /// Decodes strings as JSON, because a store may return a written number as a string.
@@ -307,20 +200,15 @@ fn parse_strings(value: Value) -> Value {
 /// [`Rules`] together with the context for rendering their templates.
 pub struct Http {
     pub rules: Arc<Rules>,
-    pub templates: Arc<Templates>,
-    pub scope: Scope,
+    pub(super) around: Surroundings,
 }
 
 #[async_trait]
 impl Protocol for Http {
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        Ok(Box::new(HttpConnection {
-            web: WebConnection::connect(address, None).await?,
-            address: address.to_owned(),
-            rules: Arc::clone(&self.rules),
-            templates: Arc::clone(&self.templates),
-            scope: self.scope.clone(),
-        }))
+        let mut sender = Sender::new(self.around.clone(), address);
+        sender.web = Some(WebConnection::connect(address, None).await?);
+        Ok(Box::new(HttpConnection { sender, rules: Arc::clone(&self.rules) }))
     }
 
     /// Only checks that the server accepts connections.
@@ -331,49 +219,48 @@ impl Protocol for Http {
 }
 
 struct HttpConnection {
-    web: WebConnection,
-    address: String,
+    sender: Sender,
     rules: Arc<Rules>,
-    templates: Arc<Templates>,
-    scope: Scope,
 }
 
-/// Returns a whole response in place of one that may be cut. Refusing every empty body would hide a server
-/// that has lost its data, so a read is repeated: a server that has crashed cannot answer it alike.
-async fn repeat_read(
-    address: &str,
-    request: Request<'_>,
-    ask: &HttpRequest,
-    first: &HttpResponse,
-) -> Result<HttpResponse, ClientError> {
-    let cut = || ClientError::unanswered("the connection ended, and the response may be incomplete");
-    if !request.is_read_only() {
-        return Err(cut());
+impl HttpConnection {
+    /// Returns the value, and the number of its pages.
+    async fn ask(&mut self, rule: &Rule, request: Request<'_>) -> Result<(Value, usize), ClientError> {
+        let scope = with_variables(request, &self.sender.around.scope);
+        let answered = self.sender.send(rule, &scope, &mut Kept::default()).await;
+        let Surroundings { session, templates, .. } = &self.sender.around;
+        let found = match answered {
+            Ok(it) if it.is_early && matches!(request, Request::CompareAndSet { .. }) => {
+                Err(ClientError::cas_mismatch())
+            }
+            Ok(it) => interpret(rule, &it, templates).map(|value| (value, it.reply.pages)),
+            Err(SendError::Client(error)) => Err(error),
+            Err(SendError::Mistake(problem)) => Err(ClientError::unanswered(format!("{MISTAKE}{problem}"))),
+        };
+        found.map_err(|error| ClientError { reason: session.mask(error.reason), ..error })
     }
-    let mut web = WebConnection::connect(address, None).await.map_err(|_| cut())?;
-    let (second, end) = web.exchange(ask).await.map_err(|_| cut())?;
-    if end == BodyEnd::Marked || !may_be_cut(&second.body) || second == *first {
-        Ok(second)
-    } else {
-        Err(cut())
-    }
+}
+
+fn has_duplicates(list: &Value) -> bool {
+    list.as_list().is_some_and(|items| checkers::internal::cold::set(items).len() < items.len())
 }
 
 #[async_trait]
 impl Connection for HttpConnection {
     async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
-        let Some(rule) = self.rules.rule(request) else {
+        let rules = Arc::clone(&self.rules);
+        let Some(rule) = rules.rule(request) else {
             return Err(ClientError::refused("the target file does not define this request"));
         };
-        let ask = rule.ask(request, &self.templates, &self.scope).map_err(ClientError::refused)?;
-        let (mut answer, end) = self.web.exchange(&ask).await?;
-        if end == BodyEnd::Close && rule.needs_body(request, &answer) {
-            self.rules.has_unmarked_body.store(true, Relaxed);
-            if may_be_cut(&answer.body) {
-                answer = repeat_read(&self.address, request, &ask, &answer).await?;
-            }
+        let _change = (!request.is_read_only()).then(|| rules.begin_change());
+        let ended = rules.ended.load(Relaxed);
+        let counted = Arc::clone(&rules);
+        self.sender.is_quiet = Box::new(move || counted.begun.load(Relaxed) == ended);
+        let (found, pages) = self.ask(rule, request).await?;
+        // A worker or a late write can push an element onto the next page, which then shows it again.
+        if pages > 1 && has_duplicates(&found) && self.ask(rule, request).await?.0 != found {
+            return Err(ClientError::contention(super::request::sender::CHANGING_PAGES));
         }
-        let found = rule.interpret(request, &answer, &self.templates, &self.scope)?;
         Ok(match request {
             // An empty set may not exist on the server.
             Request::Elements if found.is_nil() => Value::list([]),
@@ -383,7 +270,7 @@ impl Connection for HttpConnection {
     }
 
     fn is_open(&self) -> bool {
-        self.web.is_open()
+        self.sender.web.as_ref().is_some_and(WebConnection::is_open)
     }
 }
 
@@ -405,16 +292,14 @@ impl Perform for HttpClient {
     async fn perform(&mut self, op: &Op) -> Outcome {
         let rules = &self.programs.rules;
         rules.argument(op);
-        let outcome = match self.store.invoke_with_cause(op).await {
-            Outcome::Ok(answer) => rules.of_success(op, Some(&answer), Duration::ZERO),
-            other => other,
-        };
-        let Some(problem) =
-            outcome.error().and_then(Value::as_str).and_then(|error| error.strip_prefix(MISTAKE))
-        else {
-            return outcome;
-        };
-        Outcome::mistake(format!("{problem}; correct `value` or `unknown` in the target file"))
+        let problem = |outcome: &Outcome| Some(outcome.error()?.as_str()?.strip_prefix(MISTAKE)?.to_owned());
+        match self.store.invoke_with_cause(op).await {
+            Outcome::Ok(answer) => {
+                let outcome = rules.of_success(op, Some(&answer), Duration::ZERO);
+                problem(&outcome).map_or(outcome, |problem| Outcome::mistake(format!("{problem}; {REMEDY}")))
+            }
+            other => problem(&other).map_or(other, Outcome::mistake),
+        }
     }
 
     fn wrapped(&self) -> Option<&dyn Client> {
@@ -432,8 +317,11 @@ mod tests {
         let top = Field::from_toml("x.toml".as_ref(), &text).unwrap();
         let rule = top.get("rule").unwrap();
         let scope = Scope::common(top.at.file.as_ref(), &Default::default(), &Default::default(), 1);
-        let answer = HttpResponse { status, body: body.to_owned() };
-        Rule::read(rule, "GET").unwrap().interpret(Request::Elements, &answer, &Templates::default(), &scope)
+        let reply = crate::file::request::reply::Reply::new(status, body.to_owned());
+        let rule = Rule::read(rule, Purpose::StoreRead).unwrap();
+        let templates = Templates::default();
+        let meaning = rule.meaning(&reply, &templates, &scope).map_err(ClientError::unanswered)?;
+        super::interpret(&rule, &Answered { meaning, reply, scope, is_early: false }, &templates)
     }
 
     #[test]

@@ -113,7 +113,7 @@ impl NodeDefinition {
             env: env.into_iter().collect_map(),
             files: files.into_iter().collect_map(),
             logs: table.optional("logs", logs)?,
-            ready: table.optional("ready", Ready::read)?,
+            ready: table.optional("ready", Ready::read)?.flatten(),
             ready_within: table.optional("ready", Ready::within)?.flatten(),
             stop: table.optional("stop", |field| field.choice(SIGNALS))?,
             init: table.optional("init", |field| init(field).map(Box::new))?,

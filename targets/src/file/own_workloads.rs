@@ -14,7 +14,8 @@ impl OwnWorkloads {
 
     /// Returns the names of all workloads that the target offers, the default first.
     pub(super) fn offered(&self, top: &Field) -> Result<Vec<&'static str>, FileError> {
-        let own = || self.definitions.iter().map(Definition::name);
+        let scenarios = top.get(super::scenario::TABLE).map(|_| checkers::internal::scenarios::NAME);
+        let own = || scenarios.into_iter().chain(self.definitions.iter().map(Definition::name));
         let (mut names, others) = match top.get("workloads") {
             Some(field) => {
                 let built_in = workloads::all().iter().map(|entry| entry.name);

@@ -40,11 +40,14 @@ pub enum Ready {
 }
 
 impl Ready {
-    /// Parses `ready = { … }`, which must contain exactly one condition.
-    pub fn read(field: &Field) -> Result<Self, FileError> {
+    /// Parses `ready = { … }`, which has one condition, or only a time limit for the usual one.
+    pub fn read(field: &Field) -> Result<Option<Self>, FileError> {
+        if matches!(field.entries()?, [(name, _)] if name == "within") {
+            return Ok(None);
+        }
         let table = field.table(&["tcp", "http", "contains", "log", "command", "within", "timeout"])?;
         let timeout = if table.get("http").is_some() { RESPONSE_TIMEOUT } else { COMMAND_TIMEOUT };
-        Self::from_table(table, timeout)
+        Self::from_table(table, timeout).map(Some)
     }
 
     /// Parses the condition of a table. `timeout` is the default limit for one attempt.
@@ -265,7 +268,7 @@ impl Primary {
             PrimaryQuery::Http(url) => url_of(url, templates, scope).map(drop)?,
             PrimaryQuery::Command(command) => templates.render_all(command, scope).map(drop)?,
         }
-        self.when.as_ref().map_or(Ok(()), |when| templates.check_expression(when))
+        self.when.as_ref().map_or(Ok(()), |when| templates.check_expression(when, scope, &RESPONSE_NAMES))
     }
 
     /// Returns whether a node is the primary. Fails if the node does not respond.
@@ -344,6 +347,8 @@ impl Primary {
         self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+pub(super) const RESPONSE_NAMES: [&str; 3] = ["status", "text", "json"];
 
 /// Returns the expression variables for a response: `status`, `text`, and `json` if the body is JSON.
 pub fn response_variables(status: u16, text: &str) -> Vec<(&'static str, Value)> {

@@ -1,9 +1,11 @@
 //! Renders the templates of a target file with per-node variables.
 
 mod depth;
+mod names;
+pub(super) mod quoting;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use checkers::Name;
 use minijinja::syntax::SyntaxConfig;
@@ -19,7 +21,11 @@ const FUEL: u64 = 1_000_000;
 const OMIT: &str = "\0omit\0";
 
 /// Renders templates and evaluates expressions.
-pub struct Templates(Environment<'static>);
+pub struct Templates {
+    plain: Environment<'static>,
+    /// The same with a formatter that escapes each value.
+    quoting: Environment<'static>,
+}
 
 impl Default for Templates {
     fn default() -> Self {
@@ -31,7 +37,9 @@ impl Default for Templates {
             SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build();
         environment.set_syntax(syntax.unwrap_or_default());
         environment.add_global("omit", OMIT);
-        Templates(environment)
+        let mut quoting = environment.clone();
+        quoting.set_formatter(quoting::format);
+        Templates { plain: environment, quoting }
     }
 }
 
@@ -44,7 +52,7 @@ impl Templates {
     /// Renders an item of a list. Returns `None` if it is `omit`.
     pub fn render_argument(&self, text: &Text, scope: &Scope) -> Result<Option<String>, FileError> {
         depth::of_template(text)?;
-        let rendered = self.0.render_str(&keep_line_ends(&text.text), &scope.0);
+        let rendered = self.plain.render_str(&keep_line_ends(&text.text), &scope.0);
         match rendered.map_err(|error| template_error(text, &error, &scope.0))? {
             rendered if rendered == OMIT => Ok(None),
             rendered if rendered.contains(OMIT) => Err(misplaced_omit(text)),
@@ -59,7 +67,8 @@ impl Templates {
     /// Evaluates an expression. An undefined result is an error.
     pub fn evaluate(&self, expression: &Text, scope: &Scope) -> Result<Value, FileError> {
         depth::of_expression(expression)?;
-        let value = self.0.compile_expression(&expression.text).and_then(|compiled| compiled.eval(&scope.0));
+        let value =
+            self.plain.compile_expression(&expression.text).and_then(|compiled| compiled.eval(&scope.0));
         let value = value.map_err(|error| template_error(expression, &error, &scope.0))?;
         // minijinja returns an undefined value without an error, and it would be mistaken for nil.
         if value.is_undefined() {
@@ -71,19 +80,33 @@ impl Templates {
     /// Checks the syntax of a template without rendering it.
     pub fn check(&self, text: &Text) -> Result<(), FileError> {
         depth::of_template(text)?;
-        self.0
+        self.plain
             .template_from_str(&text.text)
             .map(|_| ())
             .map_err(|error| template_error(text, &error, &Value::UNDEFINED))
     }
 
-    /// Checks the syntax of an expression without evaluating it.
-    pub fn check_expression(&self, text: &Text) -> Result<(), FileError> {
-        depth::of_expression(text)?;
-        self.0
-            .compile_expression(&text.text)
-            .map(|_| ())
-            .map_err(|error| template_error(text, &error, &Value::UNDEFINED))
+    /// Renders a template whose values must stay data at this place.
+    pub(super) fn render_for(
+        &self,
+        place: quoting::Place,
+        text: &Text,
+        scope: &Scope,
+    ) -> Result<String, FileError> {
+        depth::of_template(text)?;
+        let variables = scope.with([(quoting::VARIABLE, Value::from(place as usize))]);
+        let rendered = self.quoting.render_str(&keep_line_ends(&text.text), &variables.0);
+        rendered.map_err(|error| template_error(text, &error, &scope.0))
+    }
+
+    /// Like [`evaluate`](Self::evaluate). JSON narrows the 128-bit integers of the `int` filter.
+    pub(super) fn evaluate_as_json(
+        &self,
+        expression: &Text,
+        scope: &Scope,
+    ) -> Result<serde_json::Value, FileError> {
+        let value = serde_json::to_value(self.evaluate(expression, scope)?);
+        value.map_err(|error| expression.location.error(format!("invalid template: {error}")))
     }
 }
 
@@ -155,6 +178,15 @@ impl Scope {
             ("opt", object(option_values.clone())),
             ("env", object(environment)),
         ]))
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.get_attr(name).is_ok_and(|value| !value.is_undefined())
+    }
+
+    /// Returns the directory of the target file.
+    pub(super) fn here(&self) -> PathBuf {
+        self.0.get_attr("here").unwrap_or_default().to_string().into()
     }
 
     /// Returns the value of `opt.NAME`.

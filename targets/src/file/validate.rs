@@ -9,6 +9,7 @@ use serving::internal::CollectTree;
 
 use super::definition::Definition;
 use super::node::NodeDefinition;
+use super::probes::RESPONSE_NAMES;
 use super::template::Scope;
 use super::{FileError, FileTarget};
 use crate::types::{NodeAddress, TargetOptions};
@@ -63,9 +64,11 @@ impl FileTarget {
             self.render_stages(&definition, &scope, &scope)?;
             for step in self.definition.cluster.steps().filter(|step| step.applies_to(node, &cluster)) {
                 step.condition.render(&self.templates, &scope)?;
-                step.secrets.iter().try_for_each(|it| self.templates.check_expression(&it.expression))?;
+                for secret in &step.secrets {
+                    self.templates.check_expression(&secret.expression, &scope, &RESPONSE_NAMES)?;
+                }
             }
-            client.check(&self.templates, &scope)?;
+            client.check(&self.templates, &scope, &self.definition.scenarios)?;
             client.role_probe(primary.as_ref(), &self.templates, &scope)?;
             primary.as_ref().map_or(Ok(()), |primary| primary.check(&self.templates, &scope))?;
             let started = self.started(&definition, scope, None)?;

@@ -59,7 +59,7 @@ fn errors_name_the_line_and_the_remedy() {
         (
             "max_nodes = 5",
             "max_nods = 5",
-            "my-store.toml:2: max_nods: unknown field `max_nods` (did you mean `max_nodes`?); expected one of: name, summary, workloads, workload, \
+            "my-store.toml:2: max_nods: unknown field `max_nods` (did you mean `max_nodes`?); expected one of: name, summary, workloads, workload, scenario, api_operations, \
              workload_defaults, changed_settings, min_nodes, max_nodes, default_nodes, independent_servers, redelivers_within, ports, options, peers, node, nodes, role, cluster, client, \
              primary, membership, packages, fault, version, hunt, availability",
         ),
@@ -226,14 +226,16 @@ fn rejects_log_probe_without_a_readable_log() {
 
 #[test]
 fn docs_have_valid_examples_and_cover_every_field() {
-    let docs = fs::read_to_string(examples().join("../../docs/reference/target-files.md")).unwrap();
+    let page = |name| fs::read_to_string(examples().join("../../docs/reference").join(name)).unwrap();
+    let docs = page("target-files.md") + &page("requests.md");
     let blocks: Vec<&str> =
         docs.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(error_of(blocks[0]), "nothing");
     // The other blocks are fragments.
     let http = "protocol = \"http\"\nwrite = { path = \"/\" }";
     let http = VALID.replace("protocol = \"redis\"", http);
-    assert_eq!(error_of(&format!("{http}{}", blocks[2..=4].concat())), "nothing");
+    let rules = blocks.last().unwrap();
+    assert_eq!(error_of(&format!("{http}{}{rules}", blocks[2..=3].concat())), "nothing");
     let with_option = format!(
         "options.isolation = 'serializable'\nnode.command = 'db'\nclient = {{ protocol = 'mysql', address = '{{{{ node.ip }}}}:1' }}\n{}",
         blocks[1]
@@ -245,7 +247,7 @@ fn docs_have_valid_examples_and_cover_every_field() {
     for table in ["", "[peers]\n", "[node]\n", "[client]\n", "[client.read]\n", "[membership]\n"] {
         let message = error_of(&http.replacen(table, &format!("{table}nonsense = 1\n"), 1));
         let fields = message.split("expected one of: ").nth(1).unwrap_or_else(|| panic!("{message}"));
-        for field in fields.split(", ") {
+        for field in fields.split(';').next().unwrap().split(", ") {
             let explained = docs.contains(&format!("`{field}")) || docs.contains(&format!("`[{field}"));
             assert!(explained, "{field}: {message}");
         }

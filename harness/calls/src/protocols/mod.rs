@@ -16,6 +16,8 @@ mod redis;
 pub(crate) mod route;
 mod statement;
 
+/// The first word in the name of a call that cannot be read.
+pub(crate) const EXCHANGE: &str = "exchange";
 /// The exchanges of a connection have their own names up to this one, which covers a login and a subscription.
 const NUMBERED_EXCHANGES: u32 = 12;
 
@@ -99,8 +101,8 @@ impl Reader {
 
     fn exchange(&self) -> String {
         match self.exchanges {
-            number @ ..=NUMBERED_EXCHANGES => format!("exchange {number}"),
-            _ => format!("exchange {}+", NUMBERED_EXCHANGES + 1),
+            number @ ..=NUMBERED_EXCHANGES => format!("{EXCHANGE} {number}"),
+            _ => format!("{EXCHANGE} {}+", NUMBERED_EXCHANGES + 1),
         }
     }
 }

@@ -14,8 +14,7 @@ use crate::engine::flags::duration;
 #[non_exhaustive]
 #[command(after_help = "Examples:
   stormglass new my-store --client go --ci gitlab
-  stormglass new tests/shop --compose .
-  stormglass new my-raft --simulated rust")]
+  stormglass new tests/shop --compose . --openapi api.yaml")]
 pub struct NewArgs {
     /// The directory to write to; its last part names the system
     #[arg(value_name = "NAME")]
@@ -32,6 +31,9 @@ pub struct NewArgs {
     /// Write the tests of this Compose project
     #[arg(long, value_name = "PATH", conflicts_with_all = ["client", "simulated", "service"])]
     pub(crate) compose: Vec<PathBuf>,
+    /// Draft scenarios from this OpenAPI file
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["client", "simulated", "service"])]
+    pub(crate) openapi: Option<PathBuf>,
     /// Write a program for the simulator, with a test
     #[arg(long, value_name = "LANGUAGE", conflicts_with_all = ["client", "ci"])]
     pub(crate) simulated: Option<SimulatedLanguage>,

@@ -121,6 +121,20 @@ impl Subject {
         files
     }
 
+    /// Returns the beginning of a target file, up to the requests in its `[client]`.
+    pub(super) fn head(&self, name: &str) -> Option<String> {
+        let Clients::Application { entrance: Entrance { service, port }, .. } = &self.clients else {
+            return None;
+        };
+        Some(format!(
+            "name = \"{name}\"\ncompose = {}\ndata = \"empty\"\n\n[client]\nservice = {}\nprotocol = \"http\"\n\
+             address = \"{{{{ node.client_ip }}}}:{}\"\n",
+            json!(self.paths),
+            json!(service),
+            port.unwrap_or(USUAL_PORT)
+        ))
+    }
+
     pub(super) fn steps(&self, dir: &str) -> String {
         let target = self.target();
         let first = match &self.clients {

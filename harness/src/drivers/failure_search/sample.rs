@@ -63,6 +63,7 @@ pub(crate) struct Sample {
     /// For each assertion that a test should reach, whether this run did.
     pub(crate) assertions: BTreeMap<String, bool>,
     pub(crate) calls: Calls,
+    pub(crate) scenarios: Option<checkers::internal::scenarios::Coverage>,
     /// Empty for a real run.
     pub(crate) trace: Trace,
     /// The files of a real run, and the directory that holds them until it is dropped.
@@ -101,6 +102,7 @@ impl Sample {
             failures: Sighting::all(judgement.failures, results, history, &log),
             activity: Activity::of(history, &log),
             assertions: dir.map(|dir| Assertions::read(dir).reached).unwrap_or_default(),
+            scenarios: results::internal::scenario_coverage(results),
             calls: dir.map(|dir| Calls::of(dir, &log)).unwrap_or_default(),
             ..Sample::default()
         }

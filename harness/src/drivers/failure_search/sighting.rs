@@ -48,6 +48,7 @@ impl Sighting {
     /// Returns what a smaller run must show. The clients' errors change with the faults, so they are left out.
     pub(crate) fn to_keep(&self) -> String {
         match self.kind {
+            _ if self.is_of_scenario() => self.fingerprint.clone(),
             FailureKind::Anomaly | FailureKind::NotRecovered => self.name.clone(),
             _ => self.fingerprint.clone(),
         }

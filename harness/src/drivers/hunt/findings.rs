@@ -25,7 +25,9 @@ pub(super) fn enter(
     let mut seen = Vec::new();
     for sighting in &sample.failures {
         let mut finding = describe(hunter, drawn, sample, sighting, follow_up);
-        if sighting.is_anomaly() && finding.fails() {
+        if sighting.is_of_scenario() {
+            finding.same_fields.extend(sighting.goes_with.clone());
+        } else if sighting.is_anomaly() && finding.fails() {
             finding.beside.clone_from(&main_anomaly);
             main_anomaly.get_or_insert_with(|| finding.fingerprint.clone());
         }
@@ -116,6 +118,7 @@ fn is_new(findings: &mut Vec<Finding>, finding: &mut Finding) -> bool {
         return findings.iter().filter(is_alike).count() < MAX_FINDINGS;
     };
     let earlier = &mut findings[at];
+    earlier.same_fields.extend(finding.same_fields.iter().cloned());
     if earlier.weight == finding.weight {
         earlier.count += 1;
         earlier.awaits_repeat &= finding.awaits_repeat;

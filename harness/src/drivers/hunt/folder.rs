@@ -20,7 +20,7 @@ use crate::drivers::failure_search::sample::{Sample, Sampler};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::shrink::case::KeptData;
 use crate::drivers::failure_search::shrink::start::Start;
-use crate::drivers::failure_search::shrink::{Best, CrashLoops, Shrinker, case};
+use crate::drivers::failure_search::shrink::{Best, CrashLoops, Shrinker, case, subject};
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::RUN;
 use crate::engine::secrets::Secrets;
@@ -50,6 +50,9 @@ pub(super) fn name(fingerprint: &str) -> String {
 /// Estimates the rate of a case that has none by the share of all runs that showed its failure. That is usually
 /// lower, so `confirm` errs towards more runs.
 fn rate(hunter: &Hunter<'_>, finding: &Finding) -> Rate {
+    if finding.is_of_scenario() {
+        return Rate::estimate(subject::RATE);
+    }
     let runs = hunter.hunt.runs.max(finding.count).max(MIN_RUNS);
     Rate::estimate(finding.count.max(1) as f64 / runs as f64)
 }
@@ -93,7 +96,7 @@ pub(super) fn create(
     let case_run = case::tell(&out, &start.wanted, &best, false)?;
     finding.sentence = secrets(hunter).starred(&case_run.account.line);
     finding.title = secrets(hunter).starred(&case_run.account.statement);
-    if scenario.args.replayed.is_some() {
+    if scenario.args.replayed.is_some() || finding.is_of_scenario() {
         finding.rerun = case_run.results.rerun().unwrap_or_default().to_owned();
     }
     let aftermath = issue::aftermath(&case_run.failure, &case_run.results, &case_run.history);

@@ -7,7 +7,7 @@ use checkers::History;
 use results::headline::{anomaly, quoted};
 use results::internal::{
     Deployment, Failure, FailureKind, Finding, escaped, fenced, moment, power_failures, promise,
-    reported_anomalies,
+    reported_anomalies, scenario_cases, script_name,
 };
 use results::nemesis::events::{CommandEvent, FromValue, ProofEvent, ServerEvent, phase};
 use results::nemesis::{NemesisLog, Outcome};
@@ -25,13 +25,17 @@ use crate::engine::inputs::{Home, Index};
 use crate::faults::runner::KEPT_DATA;
 
 /// The anomalies that only the final reads can prove, so that healing has not undone them.
-const LASTING: [&str; 3] = ["lost", "lost-write", "diverged"];
+const LASTING: [&str; 4] = ["lost", "lost-job", "lost-write", "diverged"];
 /// An unshrunk run can have hundreds of steps. The last ones are closest to the failure.
 const MAX_STEPS: usize = 30;
+const SCRIPT: &str = "repeat.py";
 const MAX_WARNINGS: usize = 20;
 const SHARED_OPENING: &str = "**These commands inject the faults into the running containers again, and that can \
     destroy other applications' data.** Each lists the containers, and asks first. Run this in a terminal, in the \
     folder of this file.";
+const OF_SCENARIOS: &str = "Two requests at once have the same result as one after the other, in either order. An \
+    interrupted request and its retry have the result of the whole request. A read fails or is right. The test has \
+    learned the right results from the service itself.";
 /// Stands for a step in the name of the data that the whole run has left.
 pub(super) const LAST: &str = "last";
 
@@ -89,16 +93,25 @@ impl Issue<'_> {
         let unknown =
             "Not known: the run ended when the violation was proven. Add --keep-going to see what follows.";
         let until = account.explanation.time.filter(|_| results.recovery.recovered != Some(false));
+        // The other faults of the run belong to other trials, and the account says how long the damage was watched.
+        let is_of_store = !self.finding.is_of_scenario();
+        let without_stormglass = match is_of_store {
+            true => plain_steps::write(self.hunter, self.case_run, &log, folder)?,
+            false => self.script(folder),
+        };
         let sections = [
             ("What was promised", Some(self.promise())),
             ("What happened", Some(account.markdown())),
             ("The deployment", overview.deployment_markdown()),
-            ("Steps", Some(self.steps())),
+            ("Steps", is_of_store.then(|| self.steps())),
             ("What the power failures lost", power_failures(&folder.join(RUN), history, until)),
             ("The damaged files", kept_data(&folder.join(RUN))),
-            ("Does the damage last?", Some(escaped(self.aftermath.as_deref().unwrap_or(unknown)))),
+            (
+                "Does the damage last?",
+                is_of_store.then(|| escaped(self.aftermath.as_deref().unwrap_or(unknown))),
+            ),
             ("How to repeat it", Some(self.repetition(folder))),
-            ("Without Stormglass", plain_steps::write(self.hunter, self.case_run, &log, folder)?),
+            ("Without Stormglass", without_stormglass),
         ];
         let mut blocks = vec![format!("# {}", escaped(&account.statement)), self.versions(&log)];
         blocks.extend(server_command(&log));
@@ -107,6 +120,18 @@ impl Issue<'_> {
         }
         let text = Vec::from_iter(blocks.iter().map(|block| block.trim_end())).join("\n\n") + "\n";
         Ok(write_atomic(folder, "ISSUE.md", text.as_bytes())?)
+    }
+
+    /// Puts the script of a race beside the issue, and says how to run it.
+    fn script(&self, folder: &Path) -> Option<String> {
+        let CaseRun { results, failure, .. } = self.case_run;
+        let case = scenario_cases(results).into_iter().find(|case| failure.is_case(case))?;
+        std::fs::copy(folder.join(RUN).join(script_name(&case)), folder.join(SCRIPT)).ok()?;
+        Some(format!(
+            "Start a disposable instance of the service, and give this script its address. It sends the two requests \
+             in turn and at once, and prints the results. Replace any `***` in it by your own secret.\n\n{}",
+            fenced("sh", &format!("python3 {SCRIPT} http://HOST:PORT"))
+        ))
     }
 
     fn versions(&self, log: &NemesisLog) -> String {
@@ -135,6 +160,9 @@ impl Issue<'_> {
 
     fn promise(&self) -> String {
         let CaseRun { results, failure, overview, .. } = self.case_run;
+        if failure.is_of_scenario() && self.finding.remark().is_none() {
+            return OF_SCENARIOS.to_owned();
+        }
         let mut text = match failure.is_anomaly() {
             true => guarantee(results),
             false => {
@@ -183,6 +211,7 @@ impl Issue<'_> {
         let command = shell_words(&words);
         let case = match self.shrunk {
             Some(shrunk) => format!("The shrunk case has {shrunk}."),
+            None if self.finding.is_of_scenario() => "The case has only these requests.".to_owned(),
             None => "The case is not shrunk.".to_owned(),
         };
         let opening = match &inputs.home {

@@ -27,7 +27,9 @@ impl Drawer<'_> {
     /// before them gives the speed.
     pub(super) fn measures_before_trials(&self) -> bool {
         let is_attached = self.menu.plan().backend.kind().capabilities().is_attached();
-        self.menu.aims_at_own_code || self.has_trials() && (is_attached || self.menu.has_parts())
+        self.menu.aims_at_own_code
+            || self.menu.has_only_scenarios()
+            || self.has_trials() && (is_attached || self.menu.has_parts())
     }
 
     /// Returns that run for servers that are under test themselves.

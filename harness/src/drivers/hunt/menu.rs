@@ -32,6 +32,8 @@ const UNAVAILABLE: &str = "unavailable here";
 pub(super) struct Menu {
     /// Each workload with a plan of it.
     pub(super) workloads: Vec<(String, Plan)>,
+    /// Scenarios have their own runs, and are among `workloads` only if there is no other.
+    pub(super) has_scenarios: bool,
     /// Empty if the user has chosen the faults.
     pub(super) faults: Vec<Choice>,
     /// What a shuffle may do. Empty if the hunt has no shuffles.
@@ -67,7 +69,11 @@ impl Menu {
             (calm.args.faults, calm.args.when, calm.args.at_elections) =
                 (Some(NO_FAULTS.to_owned()), None, false);
         }
-        let workloads = workloads(args, &calm)?;
+        let mut workloads = workloads(args, &calm)?;
+        let has_scenarios = workloads.iter().any(|(_, plan)| plan.scenarios.is_some());
+        if workloads.len() > 1 {
+            workloads.retain(|(_, plan)| plan.scenarios.is_none());
+        }
         if let Some(reason) = &workloads[0].1.refusal {
             return Err(reason.clone());
         }
@@ -81,6 +87,7 @@ impl Menu {
         let mut menu = Menu {
             roles,
             workloads,
+            has_scenarios,
             faults: Vec::new(),
             deeds: Vec::new(),
             has_fixed_faults,
@@ -102,13 +109,23 @@ impl Menu {
             }
         }
         let is_free = !has_timing_flag && !args.given.contains("time_limit");
-        if is_free && menu.faults.iter().any(|it| it.is_promised) {
+        if menu.has_only_scenarios() {
+            // Their runs draw no other faults, so none is missing.
+            menu.varieties.clear();
+            menu.left_out.clear();
+            menu.unavailable
+                .retain(|class, _| has_fixed_faults || ["kill", "network"].contains(&class.as_str()));
+        } else if is_free && menu.faults.iter().any(|it| it.is_promised) {
             let has_sockets = menu.plan().backend.kind().capabilities().has_sockets();
             menu.aims_at_own_code = menu.has_own_code();
             menu.also_tests_client =
                 !menu.aims_at_own_code && has_sockets && menu.plan().has_client_program();
         }
         Ok(menu)
+    }
+
+    pub(super) fn has_only_scenarios(&self) -> bool {
+        self.plan().scenarios.is_some()
     }
 
     /// The files of a dependency are not under test.

@@ -9,6 +9,7 @@
 //! | `trials` | the runs that test many faults in turn on one cluster |
 //! | `points` | the runs with faults at file operations |
 //! | `own_code` | the runs for a service or a client library |
+//! | `scenario_runs` | the runs for a service's own requests |
 //! | `appeal` | which kinds of run to draw less often |
 //! | `search`, `deadline` | performs the runs and counts them; when that ends |
 //! | `usage`, `lanes` | how many real runs the machine has room for; which of them only wait |
@@ -41,6 +42,7 @@ mod own_code;
 mod plain_steps;
 mod points;
 mod roles;
+mod scenario_runs;
 mod search;
 mod second_look;
 mod shuffles;
@@ -121,6 +123,7 @@ struct Hunter<'a> {
     hunt: Hunt,
     points: Points,
     own_code: Option<OwnCode>,
+    scenario_runs: scenario_runs::ScenarioRuns,
     began: Instant,
     /// The time that was spent before `--resume`.
     spent_before: Duration,
@@ -188,6 +191,9 @@ pub(crate) fn hunt(
         base.args.check_limit = times.check_limit;
     }
     hunt.workloads = menu.workloads.iter().map(|(name, _)| name.clone()).collect();
+    if menu.has_scenarios && !menu.has_only_scenarios() {
+        hunt.workloads.push(checkers::internal::scenarios::NAME.to_owned());
+    }
     let cases = Vec::from_iter(hunt.workloads.iter().map(|workload| hunt.case_of(workload)));
     let known = Vec::from_iter(tables.iter().map(|table| table.among(cases.iter())));
     if hunt.varieties.is_empty() {
@@ -227,6 +233,7 @@ pub(crate) fn hunt(
         hunt,
         points: Points::default(),
         own_code: OwnCode::of(menu),
+        scenario_runs: Default::default(),
         began,
         spent_before,
         saved: began,
@@ -277,7 +284,7 @@ impl<'a> Hunter<'a> {
     }
 
     fn say_speed(&self) {
-        if let Some(speed) = self.hunt.speed() {
+        if let Some(speed) = self.hunt.speed().filter(|_| !self.menu.has_only_scenarios()) {
             self.display.say(&format!("{:6.1}s  {speed}", self.spent().as_secs_f64()));
         }
     }
@@ -315,7 +322,8 @@ impl<'a> Hunter<'a> {
             // `--first` names the failure that the user wants.
             let is_wanted = self.args.first.iter().flatten().any(|name| finding.anomalies.contains(name));
             let leads = finding.listed_under.is_none() || is_wanted && finding.beside.is_none();
-            let is_worth_it = finding.is_established() && finding.kind().can_shrink() && leads;
+            let is_worth_it =
+                finding.is_established() && finding.kind().can_shrink() && leads && !finding.is_of_scenario();
             is_worth_it && finding.folder.is_some() && finding.shrinking().is_none()
         };
         (0..self.hunt.findings.len())

@@ -99,7 +99,13 @@ pub(super) fn search(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
         let seed = hunter.next_seed();
         let drawer = hunter.drawer();
         let own = hunter.own_code.as_mut().and_then(|plan| plan.first(seed, &drawer));
-        let first = own.unwrap_or_else(|| drawer.first_with_trials(seed));
+        let first = match own {
+            Some(drawn) => drawn,
+            None if hunter.menu.has_only_scenarios() => {
+                hunter.scenario_runs.next(seed, &drawer, &hunter.hunt)
+            }
+            None => drawer.first_with_trials(seed),
+        };
         return perform(hunter, vec![(Purpose::Throughput, first)], true);
     }
     let is_first = hunter.hunt.drawn <= MEASURING_RUNS;
@@ -293,9 +299,12 @@ impl Searcher<'_, '_> {
         self.hunter.show(purpose != Purpose::Search)
     }
 
-    /// Notes what a run has excused, also if it was cut off.
+    /// Notes what a run has excused and what its scenarios have tested, also if it was cut off.
     fn note_remarks(&mut self, drawn: &Drawn, sample: &Sample) {
         let Hunter { hunt, dir, .. } = &mut *self.hunter;
+        if let Some(coverage) = &sample.scenarios {
+            hunt.scenarios.get_or_insert_default().add(coverage);
+        }
         if sample.was_late() && sample.has_verdict() {
             hunt.note_late_run(drawn.workload(), drawn.scenario.seed());
         }
@@ -403,7 +412,10 @@ fn count(hunt: &mut Hunt, drawn: &Drawn, sample: &Sample) {
     if sample.failures.is_empty() {
         hunt.operations.entry(drawn.workload().to_owned()).or_default().add(&sample.tested.operations);
     }
-    if !sample.tested.counts_for(TestedFor::Search) {
+    // Other runs make up for the pairs that this one had no time for.
+    let has_some_pairs = sample.has_verdict()
+        && sample.scenarios.as_ref().is_some_and(|it| it.trials > 0 && it.untried_pairs() > 0);
+    if !sample.tested.counts_for(TestedFor::Search) && !has_some_pairs {
         hunt.aborted += u64::from(!sample.has_verdict());
         hunt.first_untested
             .get_or_insert_with(|| format!("{} ({})", sample.why_untested(), drawn.scenario.command()));

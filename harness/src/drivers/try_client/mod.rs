@@ -10,6 +10,7 @@
 //! | `probe` | operations whose effect a read can show |
 //! | `scripted` | asks the operations whose results are known |
 //! | `generated` | asks the operations of other workloads, and consults their checkers |
+//! | `scenarios` | sends the requests of scenarios in turn |
 //! | `faults` | the tests with paused and killed servers |
 //! | `sockets` | breaks the connections of clients |
 //! | `report` | the findings and their text |
@@ -20,6 +21,7 @@ mod faults;
 mod generated;
 mod probe;
 pub(crate) mod report;
+mod scenarios;
 mod scripted;
 mod sockets;
 
@@ -78,6 +80,14 @@ async fn run(
             section.find(&problem::NO_HANDSHAKE, &reason);
             report.add(section);
             return Ok(());
+        }
+        if plan.scenarios.is_some() {
+            scenarios::ask(subject, report).await;
+            // Their verdicts do not depend on what a client makes of a fault.
+            if subjects.len() == 1 {
+                return Ok(());
+            }
+            continue;
         }
         match support::adapt(plan, &subject.programs) {
             Err(reason) if has_tried || at + 1 < subjects.len() => section.find(&problem::LEFT_OUT, &reason),

@@ -144,6 +144,11 @@ pub(super) struct Section {
     workload: Option<&'static str>,
     #[serde(skip)]
     title: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) scenario: Option<String>,
+    /// What it shows in place of exchanges.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) lines: Vec<String>,
     pub(super) exchanges: Vec<Exchange>,
     findings: Vec<Finding>,
     #[serde(flatten)]
@@ -156,6 +161,8 @@ impl Section {
             test,
             workload: None,
             title: title.to_owned(),
+            scenario: None,
+            lines: Vec::new(),
             exchanges: Vec::new(),
             findings: Vec::new(),
             detects: None,
@@ -200,6 +207,7 @@ impl Section {
 
     fn text(&self) -> String {
         let mut text = format!("\n{}", wrap("", 2, &self.title));
+        text.extend(self.lines.iter().map(|line| wrap("  ", 4, line)));
         for exchange in &self.exchanges {
             let (request, answer) = (wrap("  ", 5, &exchange.request_text()), exchange.answer_text());
             let line = format!("{:ANSWER_COLUMN$} {}\n", request.trim_end(), visible(answer.trim_end()));
@@ -272,7 +280,8 @@ impl Report {
 
     /// Returns the exit code, the name of the result, and its sentence.
     fn result(&self) -> (Exit, &'static str, &'static str) {
-        let is_complete = self.sections.last().is_some_and(|last| last.test == "restart");
+        let is_complete =
+            self.sections.last().is_some_and(|last| ["restart", "scenarios"].contains(&last.test));
         match self.sections.iter().filter_map(Section::level).max() {
             Some(Level::Error) => {
                 (Exit::Invalid, "failed", "correct the errors above before you trust a verdict")

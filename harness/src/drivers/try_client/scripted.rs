@@ -21,6 +21,9 @@ const CHANGES: [(&str, Change); 7] = [
     ("watch", Change::Publish),
 ];
 
+const COMMON_PAGE_LIMIT: usize = 100;
+const FILLING_LIMIT: std::time::Duration = std::time::Duration::from_secs(15);
+
 fn change_of(plan: &Plan) -> Option<Change> {
     CHANGES.into_iter().find(|(name, _)| *name == plan.workload.name()).map(|(_, change)| change)
 }
@@ -79,9 +82,43 @@ impl Script<'_, '_> {
         Some(case)
     }
 
+    /// Adds more elements than a list usually has on one page.
+    async fn fill_pages(&mut self) -> Option<()> {
+        let plan = self.subject.plan;
+        let is_built_in =
+            targets::internal::built_in_targets().iter().any(|it| it.name() == plan.target.name());
+        if is_built_in && plan.client.is_none() {
+            return Some(());
+        }
+        let deadline = Instant::now() + FILLING_LIMIT;
+        let mut added = Vec::new();
+        while added.len() <= COMMON_PAGE_LIMIT && Instant::now() < deadline {
+            let mut case = Case::new(Change::Add, self.subject);
+            if !case.apply(&mut self.client).await.0.is_ok() {
+                break;
+            }
+            added.push(case);
+        }
+        // A page can have the newest elements or the oldest.
+        for case in added.last().into_iter().chain(added.first()) {
+            let read = case.look(&mut self.client, self.subject.deadline() - Instant::now()).await;
+            if !read.is_ok() {
+                return self.section.require(read).map(drop);
+            }
+            if case.is_missing(&read) {
+                self.section.show(read, Some(&problem::PAGE_LIMIT));
+                return None;
+            }
+        }
+        Some(())
+    }
+
     async fn store(&mut self, kind: Change) -> Option<Vec<Role>> {
         let case = self.change_and_read(kind).await?;
         let mut roles = vec![Role::Change(kind)];
+        if kind == Change::Add {
+            self.fill_pages().await?;
+        }
         if matches!(kind, Change::Write | Change::Append) {
             let read = self.require(&Case::new(kind, self.subject).read).await?;
             let step = read.value.as_list().and_then(|steps| steps.first()?.as_triple());

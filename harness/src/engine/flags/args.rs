@@ -175,7 +175,8 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "ROLE", help_heading = "Faults")]
     pub(crate) spare: Vec<String>,
     /// Delay each fault until an event: `election`, `recovery` (a server restarts), `log:TEXT` (a
-    /// server logs TEXT), `connection` or `transfer[:BYTES]` between nodes, `job` or `job-end` in a worker, `lock` (a client holds it), a network
+    /// server logs TEXT), `connection` or `transfer[:BYTES]` between nodes, `job` or `job-end` in a worker, `lock` (a client holds it),
+    /// `request` (each point inside the requests of scenarios), a network
     /// call such as `after:call(EXEC)`, or a file operation such as `after:rename(snap/*)#2`
     #[arg(long, value_name = "EVENT", help_heading = "Faults")]
     pub(crate) when: Option<Trigger>,

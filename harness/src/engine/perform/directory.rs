@@ -101,6 +101,7 @@ pub(crate) fn perform_stored(
     {
         tracing::warn!(%error, "cannot update the plan");
     }
+    super::scripts::write(plan, &dir, &run.checked.results);
     let overview = Overview::of_stored(dir.path(), &run.checked.results, &run.history);
     metrics.set_outages(&overview);
     let results = match write_results(&dir, &run.checked, &overview, &run.history) {

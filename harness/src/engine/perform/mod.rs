@@ -9,6 +9,7 @@
 
 pub(crate) mod directory;
 pub(crate) mod in_memory;
+mod scripts;
 mod steps;
 mod storage;
 

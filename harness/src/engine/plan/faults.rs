@@ -9,6 +9,7 @@ mod places;
 mod processes;
 pub(super) mod refusal;
 mod request;
+mod requests;
 mod shuffle;
 mod triggers;
 mod upgrade;
@@ -116,6 +117,7 @@ pub(super) struct ClusterInfo<'a> {
     /// Whether the workload's workers report their jobs.
     pub(super) has_jobs: bool,
     pub(super) has_locks: bool,
+    pub(super) has_scenarios: bool,
     pub(super) fault_files: &'a [PathBuf],
     /// Takes the place of a file for `--schedule`.
     pub(super) schedule: Option<&'a Schedule>,
@@ -266,6 +268,15 @@ fn drawn(
     let ClusterInfo { target, nodes, clients, seed, .. } = *cluster;
     let places = Places::new(cluster, &args.spare)?;
     let FaultRequest { mut requests, strictness, is_profile } = FaultRequest::read(args, cluster, &places)?;
+    let is_inside_requests = args.when == Some(Trigger::Request);
+    if is_inside_requests {
+        if is_profile {
+            return Err(PlanError::Bad(
+                "--when request needs named faults, such as --faults network:reset".to_owned(),
+            ));
+        }
+        requests.iter_mut().for_each(requests::aim_at_one);
+    }
     let protects_others = cluster.backend().is_shared() && cluster.backend().is_attached();
     if protects_others {
         containers::require_names(args)?;
@@ -353,7 +364,7 @@ fn drawn(
         let fits = |interval: &Duration| left_out(&draw(*interval)).is_empty();
         interval = default_intervals(args.time_limit).find(fits).unwrap_or(MIN_INTERVAL);
     }
-    let schedule = draw(interval);
+    let schedule = if is_inside_requests { requests::one_of_each(draw(interval)) } else { draw(interval) };
     let left_out = left_out(&schedule);
     if let Some(reason) = schedule.faults().find_map(|fault| fault.check().err()) {
         return Err(PlanError::Bad(format!("--faults: {reason}")));

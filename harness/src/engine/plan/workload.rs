@@ -44,6 +44,11 @@ impl Chosen {
     ) -> Result<Self, PlanError> {
         let offered = target.about().workloads;
         let name = args.workload.as_deref().or(offered.first().copied()).unwrap_or_default();
+        if name == checkers::internal::scenarios::NAME {
+            return Err(PlanError::Bad(
+                "this target has no scenarios; add a [scenario.NAME] table to its file".to_owned(),
+            ));
+        }
         let workload = workload_by_name(name).map_err(|_| {
             let own = offered.iter().copied().filter(|name| workloads::by_name(name).is_none());
             let known: Vec<&str> = own.chain(workloads::all().iter().map(|entry| entry.name)).collect();

@@ -1,6 +1,7 @@
 //! Executes the phases of a run, from deployment to teardown.
 
 mod before_load;
+mod clients;
 mod crashes;
 mod settling;
 mod start;
@@ -12,8 +13,6 @@ use futures_util::future::OptionFuture;
 use machines::backend::{Environment, Links, TeardownError};
 use machines::interrupt::Interrupt;
 use machines::nodes::{Cluster, NodeLoss};
-use rand::SeedableRng;
-use rand_chacha::ChaCha8Rng;
 use results::nemesis::events::{
     NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, StrictString, TeardownFailureEvent, phase,
 };
@@ -33,9 +32,8 @@ pub use super::failure::ExecuteError;
 use super::final_reads::FinalPhase;
 use super::healed::Healed;
 use super::jobs::{self, JobReports};
-use super::load::{Load, LoadOptions, Servers, compared};
+use super::load::Load;
 use super::old_elements::OldElements;
-use super::opener::{UntilLongerWait, WithConnectLimit};
 use super::pacing::{self, UnderFaults};
 use super::program::{self, RunClients};
 use super::progress::Progress;
@@ -44,6 +42,7 @@ use super::rate::Rate;
 use super::recovery::WithHolders;
 use super::releases::{SharedLoad, UntilReleased};
 use super::resilience::Resilient;
+use super::scenarios::ScenarioRun;
 use super::servers::ServerLog;
 use super::settle::Settled;
 use super::shared::SharedServers;
@@ -57,9 +56,6 @@ use crate::faults::runner::{LoadStatus, MAX_EXTENSION, record_event};
 use crate::faults::{FaultRunner, runner};
 use crate::recorder::Recorder;
 pub(crate) use crashes::crash_recorder;
-
-/// The random stream for the workload. The schedule uses other streams of the same seed.
-const LOAD_STREAM: u64 = 100;
 
 /// Runs the plan in a prepared environment and records all events in `recorder`. The second result lists
 /// what could not be fetched or cleaned up afterwards, which does not affect the history.
@@ -102,7 +98,7 @@ pub(crate) fn execute(
     let runner = runner.with_parts(parts::of(plan, &patience, recorder));
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
     let proxy = links.proxy().or(own_proxy.as_ref());
-    if plan.schedule.watches_calls() {
+    if plan.schedule.watches_calls() || plan.scenarios.is_some() {
         fault_runtime.block_on(runner.watch_calls(
             plan.call_links(),
             proxy.map(Arc::as_ref),
@@ -132,6 +128,7 @@ pub(crate) fn execute(
         is_loading: Cell::default(),
         resilient: OnceCell::new(),
         old_elements: OldElements::of(plan),
+        scenarios: ScenarioRun::of(plan, &runner, &patience.load_end),
     };
     let monitor = fault_runtime.spawn(monitor::watch(Arc::clone(&cluster), Arc::clone(recorder)));
     let versions = fault_runtime.spawn(Arc::clone(&servers).watch());
@@ -216,6 +213,7 @@ struct Phases<'a> {
     is_loading: Cell<bool>,
     resilient: OnceCell<Arc<Resilient>>,
     old_elements: Option<OldElements>,
+    scenarios: Option<ScenarioRun>,
 }
 
 impl Phases<'_> {
@@ -368,7 +366,10 @@ impl Phases<'_> {
         self.programs.allow_pauses();
         self.phase(phase::LOAD);
         self.progress.count_down(self.plan.time_limit);
-        let mut generator: Box<dyn Generator> = generators.load(workload.generator(&workload_options));
+        let mut generator: Box<dyn Generator> = match &self.scenarios {
+            Some(scenarios) => Box::new(scenarios.clone()),
+            None => generators.load(workload.generator(&workload_options)),
+        };
         if workload.takes_turns() {
             generator = self.rate().share(generator, self.plan.concurrency);
         }
@@ -377,7 +378,8 @@ impl Phases<'_> {
             generator = Box::new(blocking.insert(SharedLoad::new(generator)).clone());
         }
         let mut generator = WithHolders::new(generator);
-        if self.plan.rate > 0.0 {
+        // Scenarios keep the rate themselves.
+        if self.plan.rate > 0.0 && self.scenarios.is_none() {
             let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
             self.load_under_faults(&mut load, at_rate, blocking.clone(), fault_runtime).await?;
         } else {
@@ -431,6 +433,12 @@ impl Phases<'_> {
             self.settle(&settled, &unhealed.lost).await;
         }
 
+        if let Some(scenarios) = self.scenarios.as_ref().filter(|_| recovered && !self.interrupt.is_raised())
+        {
+            self.phase(phase::FINAL_READS);
+            let end = self.recorder.now().saturating_add(self.plan.longest_final_wait().as_nanos() as u64);
+            scenarios.conclude(&mut load, end, self.interrupt).await?;
+        }
         if let Some(reads) = generators.finals(workload.final_generator(&workload_options))
             && !self.interrupt.is_raised()
             && !healed.is_dead
@@ -521,7 +529,9 @@ impl Phases<'_> {
         let _ = stop.send(true);
         let delays = faults.await??;
         let fixed = self.plan.fault_timing.interval.filter(|_| !self.plan.fault_timing.adapts);
-        let notes = pacing::notes(&delays, generator.extension(), generator.awaited, fixed);
+        let mut notes = pacing::notes(&delays, generator.extension(), generator.awaited, fixed);
+        // Such steps have no planned times.
+        notes.retain(|_| !self.plan.schedule.steps.iter().any(|step| step.is_inside_request()));
         notes.iter().for_each(|note| self.progress.println(note));
         pacing::record(self.recorder, delays, generator.extension(), &notes);
         Ok(loaded?)
@@ -540,39 +550,6 @@ impl Phases<'_> {
 
     fn clients(&self) -> RunClients {
         RunClients::new(self.plan, self.cluster, self.links, self.recorder.beside("nodes"))
-    }
-
-    fn start_load(&self) -> Load {
-        let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
-        rng.set_stream(LOAD_STREAM);
-        if let Some(warning) = self.plan.proxy_warning(self.cluster.addresses()) {
-            self.progress.warn(self.recorder, warning);
-        }
-        let open =
-            |plan: &Plan| RunClients::new(plan, self.cluster, self.links, self.recorder.beside("nodes"));
-        let mut clients =
-            compared(self.plan.workload.as_ref(), UntilLongerWait::of(self.plan, self.patience, open));
-        if let Some(old) = &self.old_elements {
-            clients = old.hide_from(clients);
-        }
-        if self.plan.resilience.is_used() {
-            clients = self.resilient.get_or_init(|| Arc::new(Resilient::new(self.plan, clients))).clone();
-        }
-        Load::start_on(
-            if self.shared.is_some() { Servers::Shared } else { Servers::Own },
-            Arc::clone(&self.programs),
-            LoadOptions {
-                concurrency: self.plan.concurrency,
-                nodes: self.cluster.serving().iter().map(|name| name.as_str().into()).collect(),
-                op_timeout: self.plan.op_timeout,
-            },
-            Arc::clone(self.recorder),
-            Arc::new(WithConnectLimit(
-                self.plan.connect_timeout,
-                proxied::through(self.proxy, self.plan.concurrency, clients),
-            )),
-            rng,
-        )
     }
 
     fn phase(&self, name: &str) {

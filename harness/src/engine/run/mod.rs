@@ -60,6 +60,7 @@ pub(crate) mod rate;
 pub mod recovery;
 mod releases;
 mod resilience;
+mod scenarios;
 mod servers;
 mod settle;
 pub(crate) mod setup;

@@ -70,6 +70,7 @@ pub(crate) struct RunClients {
     command: Option<Vec<String>>,
     /// The directory in which the run keeps the logs of each node.
     nodes_dir: PathBuf,
+    has_scenarios: bool,
 }
 
 impl RunClients {
@@ -83,7 +84,7 @@ impl RunClients {
             ask_for_leaders: plan.workload.requires() == [Capability::Election]
                 && plan.target.about().tells_leaders,
         };
-        RunClients { own, command: plan.client.clone(), nodes_dir }
+        RunClients { own, command: plan.client.clone(), nodes_dir, has_scenarios: plan.scenarios.is_some() }
     }
 
     fn log(&self, home: usize) -> Option<PathBuf> {
@@ -112,11 +113,8 @@ impl RunClients {
         let log = self.log(0).unwrap_or_default();
         started.map_err(|reason| format!("{reason}; its standard error is in {}", log.display()))
     }
-}
 
-#[async_trait]
-impl OpenClient for RunClients {
-    async fn open(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String> {
+    async fn of_operations(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String> {
         match &self.command {
             Some(command) => {
                 let client: Box<dyn Client> = Box::new(self.program(command, home, process).await?);
@@ -127,5 +125,20 @@ impl OpenClient for RunClients {
             }
             None => self.own.open(home, process).await,
         }
+    }
+}
+
+#[async_trait]
+impl OpenClient for RunClients {
+    async fn open(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String> {
+        let OwnClients { target, cluster, options, links, concurrency, .. } = &self.own;
+        let Some(requests) = target.capabilities().own_requests.filter(|_| self.has_scenarios) else {
+            return self.of_operations(home, process).await;
+        };
+        let has_program = self.command.is_some() || target.about().has_client_program;
+        let program = if has_program { Some(self.of_operations(home, process).await?) } else { None };
+        let thread = process.number().map_or(0, |number| number % (*concurrency).max(1));
+        let to = targets::internal::Destination { cluster: &links.nodes_for(thread, cluster), home, options };
+        requests.client(to, program).map_err(|error| error.reason)
     }
 }

@@ -13,6 +13,10 @@ const SWITCHES: [(&str, &str); 2] = [("cas", "cas=false"), ("renew", "renew-one-
 
 /// Returns the workload's operations, except those that the user has turned off.
 pub(crate) fn wanted(plan: &Plan) -> Vec<Operation> {
+    // A program gets the functions that the steps name, and not the steps.
+    if plan.scenarios.is_some() {
+        return Vec::new();
+    }
     let is_off = |operation: &Operation| {
         switch(plan, operation).is_some_and(|switch| plan.settings.iter().any(|setting| setting == switch))
             || operation.optional && operation.name() == "cas" && !plan.workload_options().compare_and_set

@@ -61,13 +61,22 @@ impl FaultRunner {
         self.call_points.links.get_or_init(|| links);
     }
 
+    pub(super) fn call_links(&self) -> &CallLinks {
+        self.call_points.links.get_or_init(CallLinks::default)
+    }
+
+    pub(super) fn call_obstacle(&self) -> Option<&str> {
+        self.call_points.obstacle.get().map(String::as_str)
+    }
+
     /// Gives an order to every watch, and joins their reports.
-    async fn order(&self, order: Order) -> Report {
+    pub(super) async fn order(&self, order: Order) -> Report {
         let mut joined = self.call_points.watch.perform(&order);
         for report in self.link_faults.links.order_calls(&order).await {
             joined.caught = joined.caught.or(report.caught);
             joined.resets += report.resets;
             joined.counts.extend(report.counts);
+            joined.trace.extend(report.trace);
         }
         joined.mask(self.call_points.secrets.get().map_or(&[], Vec::as_slice));
         joined
@@ -80,7 +89,7 @@ impl FaultRunner {
         point: &CallPoint,
         stop: &watch::Receiver<bool>,
     ) -> Result<Caught, Injection> {
-        let links = self.call_points.links.get_or_init(CallLinks::default);
+        let links = self.call_links();
         let mut trap = Trap { point: point.clone(), links: links.of_step(step, point) };
         if let Some(obstacle) =
             self.call_points.obstacle.get().filter(|_| !trap.links.iter().any(is_of_client))
@@ -244,7 +253,7 @@ impl FaultRunner {
 }
 
 /// Gives the fault the node of the call, if it is for one node or for one call.
-fn aim(step: &mut Step, ends: &Ends, links: &CallLinks) {
+pub(super) fn aim(step: &mut Step, ends: &Ends, links: &CallLinks) {
     let is_for_one = step.acts_on_one_call() || step.fault.selector() == Some(NodeSelector::One);
     let exposed = links.exposed_to(step);
     if let Some(node) =

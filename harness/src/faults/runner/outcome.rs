@@ -14,6 +14,8 @@ pub(super) enum StepEnd {
     TookEffect,
     MetNoTraffic,
     WithoutEffect,
+    /// The scenarios have no further point for it.
+    OutOfPoints,
 }
 
 /// The outcome of an injection: installed with evidence, skipped with a reason, or indeterminate with

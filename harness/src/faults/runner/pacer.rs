@@ -218,7 +218,9 @@ impl Pacer {
         } else if !took_effect && now >= self.pacing.time_limit {
             *self.retries.entry(class).or_default() += 1;
         }
-        if end == StepEnd::MetNoTraffic {
+        if step.is_inside_request() && end != StepEnd::OutOfPoints {
+            self.append(Step { optional: true, ..step });
+        } else if end == StepEnd::MetNoTraffic {
             self.redraw(step);
         }
     }
@@ -232,6 +234,10 @@ impl Pacer {
             return;
         }
         // It begins after the others, because one of them may have stopped the traffic.
+        self.append(step);
+    }
+
+    fn append(&mut self, step: Step) {
         let last_end = self.pending.iter().chain(&self.running).chain([&step]).map(end_ms).max();
         let at_ms = last_end.unwrap_or_default().saturating_add(1);
         self.pending.push_back(Step { id: self.unused_id, at_ms, ..step });

@@ -1,6 +1,7 @@
 //! Runs one step: waits for its trigger, then injects, holds and heals its fault.
 
 use std::sync::PoisonError;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
@@ -57,7 +58,19 @@ impl FaultRunner {
         let (mut seen_at, mut caught) = (None, None);
         let mut held_job = None;
         let mut held_call = None;
-        if let Some(point) = step.file_point().cloned() {
+        let is_inside_request = step.is_inside_request();
+        if is_inside_request {
+            match self.catch_request(&mut step, &mut stop).await {
+                Ok(call) => held_call = call,
+                // A repetition that finds nothing left to try is no skipped fault.
+                Err(_) if step.optional => return StepEnd::OutOfPoints,
+                Err(skipped) => {
+                    self.report_install(&step, &step.fault, skipped, None);
+                    return StepEnd::OutOfPoints;
+                }
+            }
+            end = Instant::now() + Duration::from_millis(step.for_ms);
+        } else if let Some(point) = step.file_point().cloned() {
             match self.catch(&mut step, &point, &stop).await {
                 Ok(server) => caught = Some(server),
                 Err(reason) => {
@@ -148,6 +161,7 @@ impl FaultRunner {
             end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 2));
         }
         let is_installed = matches!(injection, Injection::Installed(_));
+        self.requests.is_struck.fetch_or(is_inside_request && is_installed, SeqCst);
         let mut again = 0;
         let is_skipped = injection.is_skipped();
         let met_no_traffic = injection == Injection::MetNoTraffic;
@@ -203,6 +217,7 @@ impl FaultRunner {
 
     fn show_change(&self, Step { id, fault, .. }: &Step, change: Option<&'static str>) {
         let mut changing = self.changing_faults.lock().unwrap_or_else(PoisonError::into_inner);
+        self.requests.changes.fetch_add(1, SeqCst);
         match change {
             Some(doing) => changing
                 .insert(*id, super::Change { fault: format!("{} {}", fault.class(), fault.kind()), doing }),

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::{assert_says, installed, run};
-use crate::program::{Ended, LIMIT, Running, TestDir, schedule, stormglass};
+use super::{assert_says, execute, installed, run};
+use crate::program::{TestDir, schedule};
 use crate::verdicts::dir_with_redis;
 
 pub const ORDERS: &str = include_str!("orders.py");
@@ -30,12 +30,6 @@ fn project() -> Option<TestDir> {
     );
     dir.file("service.toml", &service);
     Some(dir)
-}
-
-fn execute(dir: &TestDir, line: &str) -> Ended {
-    let mut command = stormglass(line.split_whitespace());
-    command.current_dir(dir.path());
-    Running::start(command).end_within(5 * LIMIT)
 }
 
 #[test]

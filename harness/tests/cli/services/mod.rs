@@ -6,17 +6,24 @@ pub mod jobs;
 mod locks;
 mod parts;
 mod roles;
+mod scenarios;
 mod upgrades;
 
 use serde_json::Value as Json;
 
-use crate::program::{Ended, TestDir, finish, is_installed, stormglass};
+use crate::program::{Ended, LIMIT, Running, TestDir, finish, is_installed, stormglass};
 
 /// Runs a command line of `run` in the test's directory.
 fn run(dir: &TestDir, line: &str) -> Ended {
     let mut command = stormglass(["run", "--seed", "1"]);
     command.args(shlex::split(line).unwrap()).arg("--out").arg(dir.out()).current_dir(dir.path());
     finish(command)
+}
+
+fn execute(dir: &TestDir, line: &str) -> Ended {
+    let mut command = stormglass(line.split_whitespace());
+    command.current_dir(dir.path());
+    Running::start(command).end_within(5 * LIMIT)
 }
 
 fn installed(dir: &TestDir, class: &str) -> Vec<Json> {

@@ -9,6 +9,7 @@ mod counter;
 mod damage;
 mod log;
 mod replicas;
+mod scenario;
 
 use checkers::evidence::Finding;
 use checkers::internal::{Facts, Particulars, Picture, Subject};
@@ -71,6 +72,9 @@ impl Contrast {
         index: usize,
     ) -> Option<Self> {
         let Evidence::Finding(finding) = result.evidence.get(index)? else { return None };
+        if let Some(case) = result.scenario_case(index) {
+            return scenario::of(case);
+        }
         let earlier = result.evidence[..index].iter().filter(|it| anomaly(it) == finding.problem).count();
         if result.algorithm == PROGRAM || earlier.saturating_mul(history.len()) > MAX_EVENTS {
             return None;

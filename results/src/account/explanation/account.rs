@@ -18,6 +18,7 @@ use crate::record::evidence::anomaly;
 use crate::record::nemesis::events::phase;
 use crate::record::nemesis::{Attempt, NemesisLog, ToldMove};
 use crate::record::run_results::RunResults;
+use crate::text::colors::without_colors;
 use crate::text::words::{capitalized, counted, sentence};
 
 /// Earlier elections are left out of the steps.
@@ -48,11 +49,15 @@ impl Account {
         let explanation = explain(&record, failure, of_run);
         let faults = Faults::of_listed(&record, &explanation.faults);
         let when = faults.phrase(&record).map(|phrase| format!("{phrase}, ")).unwrap_or_default();
-        let statement = capitalized(&(when + &statement(failure)));
+        let statement = match failure.is_of_scenario() {
+            true => explanation.title.clone(),
+            false => capitalized(&(when + &statement(failure))),
+        };
         let needs_title = matches!(failure.kind, FailureKind::Anomaly | FailureKind::NotRecovered);
+        let needs_title = needs_title && !failure.is_of_scenario();
         let line = if needs_title { explanation.line() } else { failure.sentence.clone() };
         let has_excerpt = explanation.log_tail.is_empty() && !failure.excerpt.trim().is_empty();
-        let excerpt = has_excerpt.then(|| failure.excerpt.clone());
+        let excerpt = has_excerpt.then(|| without_colors(&failure.excerpt));
         Account { explanation, statement, line, needs_title, excerpt }
     }
 
@@ -67,6 +72,8 @@ impl Account {
         let record = Record::new(results, history, &log);
         // An outage is dated from the last success, but it is a failure only once all faults are healed.
         let time = self.explanation.time.filter(|_| self.explanation.outcome != Outcome::NotRecovered);
+        // A lost job is dated from its submission, which precedes its fault.
+        let time = time.filter(|time| self.explanation.faults.iter().all(|fault| fault.from <= *time));
         let mut events = Vec::from_iter(start_of_load(&record));
         events.extend(elections(&log, time));
         for attempt in injected(&record) {
@@ -113,6 +120,11 @@ fn explain(record: &Record<'_>, failure: &Failure, of_run: &Explanation) -> Expl
 fn of_anomaly(record: &Record<'_>, failure: &Failure) -> Explanation {
     let invalid = record.results.checkers.0.iter().filter(|(_, result)| result.verdict == Verdict::Invalid);
     for (checker, result) in invalid {
+        let is_its_case =
+            |(index, _): &(usize, _)| result.scenario_case(*index).is_some_and(|it| failure.is_case(&it));
+        if let Some(shown) = result.evidence.iter().enumerate().find(is_its_case) {
+            return violation::explain(record, checker, result, Some(shown));
+        }
         let mut names = result.evidence.iter().map(anomaly).filter(|name| is_violation(result, name));
         if let Some(name) = names.find(|name| anomaly_name(name) == anomaly_name(&failure.name)) {
             return violation::explain(record, checker, result, ranked(result, name).first().copied());

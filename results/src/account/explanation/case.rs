@@ -42,6 +42,13 @@ pub(super) fn place<'a>(
     if particulars.job.is_some() {
         return place_job(record, EvidenceRef { checker: checker.to_owned(), index }, evidence, &particulars);
     }
+    if result.is_some_and(|result| result.scenario_case(index).is_some()) {
+        let times =
+            || quoted(evidence).iter().flat_map(|it| [it.call_time, it.ret_time.unwrap_or(it.call_time)]);
+        let span = times().min().zip(times().max()).unwrap_or_default();
+        let placed = place_limit(record, EvidenceRef { checker: checker.to_owned(), index }, evidence, span);
+        return Placed { contrast, ..placed };
+    }
     let measurement = result.filter(|_| checker == LIMITS).and_then(|it| Measurement::of_evidence(it, index));
     if let Some(span) = measurement.and_then(|it| it.span) {
         return place_limit(record, EvidenceRef { checker: checker.to_owned(), index }, evidence, span);

@@ -15,6 +15,7 @@ mod outcomes;
 mod parts;
 mod record;
 mod reported;
+mod scenario;
 mod sentences;
 pub(crate) mod titles;
 mod types;

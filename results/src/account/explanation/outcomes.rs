@@ -21,6 +21,7 @@ use crate::record::nemesis::Crash;
 use crate::record::nemesis::events::{ProofEvent, phase};
 use crate::record::run_results::RunResults;
 use crate::record::start_failure::StartFailure;
+use crate::text::colors::without_colors;
 use crate::text::stack_trace::abridged;
 use crate::text::words::{clean, duration, later_failure, moment, sentence};
 
@@ -153,7 +154,7 @@ impl Explanation {
 fn tail(lines: &[impl AsRef<str>]) -> Vec<String> {
     let lines = abridged(&lines.iter().map(AsRef::as_ref).collect::<Vec<_>>());
     let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
-    last.iter().map(|line| clean(&line.replace('\t', " "), 300)).collect()
+    last.iter().map(|line| clean(&without_colors(line).replace('\t', " "), 300)).collect()
 }
 
 fn not_started(record: &Record<'_>, failure: &StartFailure) -> Explanation {

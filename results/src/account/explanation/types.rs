@@ -64,6 +64,9 @@ pub struct Explanation {
     /// The messages and decisions that led to the violation, if the run recorded them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cause: Vec<String>,
+    /// The fields of a trial beside those of serial ones: a row of headings, and one row for each field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) comparison: Vec<Vec<String>>,
 }
 
 /// The kind of result of a run. A violation takes precedence over all others.

@@ -25,6 +25,9 @@ pub struct Finding {
     pub apart_from: Option<String>,
     /// The fingerprint of a stronger anomaly in its run.
     pub beside: Option<String>,
+    /// The findings of its scenario that had the same wrong fields in some run.
+    #[serde(skip_serializing_if = "std::collections::BTreeSet::is_empty")]
+    pub same_fields: std::collections::BTreeSet<String>,
     /// The number of its runs that also had each other fingerprint. Versions before 0.5.0 stored none.
     pub seen_with: BTreeMap<String, u64>,
     /// The fingerprint that stands for its group, unless it does itself. Only that one is shrunk.
@@ -60,6 +63,13 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// Returns whether it is a violation by certain requests of a scenario.
+    pub fn is_of_scenario(&self) -> bool {
+        let is_of_requests =
+            self.kind() == FailureKind::Anomaly && !crate::record::limits::Limit::is_anomaly(self.name());
+        is_of_requests && self.workload == checkers::internal::scenarios::NAME
+    }
+
     /// Returns the fingerprint of its failure in the results of a run.
     pub fn failure(&self) -> &str {
         self.apart_from.as_ref().unwrap_or(&self.fingerprint)

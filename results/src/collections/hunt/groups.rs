@@ -59,6 +59,10 @@ impl Hunt {
             let peers = self.findings.iter().enumerate().filter(|(other_at, other)| {
                 *other_at != at && other.fails() && other.weight == finding.weight
             });
+            // Every run of scenarios has all their defects, so only the wrong fields say which belong together.
+            let of_same_fields =
+                peers.clone().filter(|(_, other)| finding.same_fields.contains(&other.fingerprint));
+            let peers = peers.filter(|(_, other)| !finding.is_of_scenario() && !other.is_of_scenario());
             // It takes only one companion, or a rare finding would join two defects that its run had.
             let companions = peers.clone().filter(|(_, other)| self.goes_with(finding, other));
             let companion = companions.rev().max_by_key(|(_, other)| other.count);
@@ -68,7 +72,9 @@ impl Hunt {
             // The most frequent of its runs can still go with another workload.
             let is_main =
                 companion.is_none_or(|(_, other)| other.count <= finding.count && finding.beside.is_none());
-            for (other_at, _) in companion.into_iter().chain(namesake.filter(|_| is_main)) {
+            for (other_at, _) in
+                companion.into_iter().chain(namesake.filter(|_| is_main)).chain(of_same_fields)
+            {
                 let joined = [numbers[at], numbers[other_at]];
                 let first = joined[0].min(joined[1]);
                 numbers

@@ -67,6 +67,9 @@ impl Hunt {
         add_points(&mut self.call_points, other.call_points);
         self.longest_outage_seconds = self.longest_outage_seconds.max(other.longest_outage_seconds);
         self.undrawn_values.retain(|value| other.undrawn_values.contains(value));
+        if let Some(coverage) = &other.scenarios {
+            self.scenarios.get_or_insert_default().add(coverage);
+        }
         self.spent_faults.extend(other.spent_faults);
         let mut taken = Vec::new();
         for mut finding in other.findings {
@@ -83,6 +86,8 @@ impl Hunt {
                     *sum = sum.saturating_add(*runs);
                 }
                 finding.seen_with.clone_from(&own.seen_with);
+                own.same_fields.append(&mut finding.same_fields);
+                finding.same_fields.clone_from(&own.same_fields);
                 own.awaits_repeat &= finding.awaits_repeat;
                 finding.awaits_repeat = own.awaits_repeat;
                 own.seconds = own.seconds.min(finding.seconds);

@@ -11,6 +11,7 @@ mod page;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use checkers::internal::scenarios::Coverage;
 use serde::{Deserialize, Serialize};
 
 use crate::collections::suite::{KnownIssue, Shard};
@@ -109,6 +110,9 @@ pub struct Hunt {
     pub points: BTreeMap<String, Point>,
     /// The same among the network calls of the user's code.
     pub call_points: BTreeMap<String, Point>,
+    /// What its scenarios have tested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scenarios: Option<Coverage>,
     /// The longest time for which a fault kept a node stopped, paused or cut off.
     pub longest_outage_seconds: f64,
     /// The values of `hunt.vary` that no tested run had, each as `name=value`.
@@ -375,6 +379,8 @@ impl Hunt {
                 "The budget ended before a system had recovered from its faults: {}; raise --budget.",
                 run.line()
             )
+        } else if let Some(gap) = self.scenarios.as_ref().and_then(|it| it.gaps.first()) {
+            format!("{}.", crate::text::words::upper_first(gap))
         } else if let Some((class, attempts)) = self.never_injected() {
             format!(
                 "No `{class}` fault took effect in {}: {}. Correct that, or leave the class out of `hunt.survives` and --faults.",
@@ -385,7 +391,9 @@ impl Hunt {
             format!("{} of {runs} runs do not count as tested.{}", runs - tested, because.unwrap_or_default())
         } else if let Some((workload, reason)) = self.idle_operation() {
             format!("In the workload {workload}, {reason}.")
-        } else if tested < MIN_TESTED.max(self.cut_off) {
+        } else if let Some(untried @ 1..) = self.untried_pairs() {
+            format!("{} of requests had no trial; raise --budget.", counted(untried as u64, "pair"))
+        } else if tested < self.min_tested() {
             format!(
                 "{} tested the system, and {} did not end in time; raise --budget.",
                 counted(tested, "run"),
@@ -396,6 +404,18 @@ impl Hunt {
         } else {
             return None;
         })
+    }
+
+    /// A hunt whose flags ask only for faults inside requests sends no pair at all.
+    fn untried_pairs(&self) -> Option<usize> {
+        let scenarios = self.scenarios.as_ref()?;
+        Some(scenarios.untried_pairs())
+            .filter(|untried| *untried < scenarios.pairs.len() || scenarios.trials == 0)
+    }
+
+    /// One run of scenarios goes through all their pairs or points.
+    fn min_tested(&self) -> u64 {
+        if self.scenarios.is_some() && self.workloads.len() == 1 { 1 } else { MIN_TESTED.max(self.cut_off) }
     }
 
     fn idle_operation(&self) -> Option<(&String, String)> {
@@ -484,6 +504,7 @@ impl Hunt {
         };
         let kinds = [("file operations", &self.points), ("network calls", &self.call_points)];
         let mut lines = Vec::from_iter(kinds.into_iter().filter_map(of_points));
+        lines.extend(self.scenarios.iter().flat_map(crate::account::scenarios::coverage_lines));
         let outage = self.longest_outage_seconds;
         lines.extend((outage > 0.0).then(|| format!("longest outage tried: {outage:.1} s")));
         lines

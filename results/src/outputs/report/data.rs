@@ -207,6 +207,7 @@ fn assemble(
         })
         .collect();
     let pacing = log.first::<PacingEvent>().map(|pacing| pacing.notes);
+    data["scenarios"] = json!(crate::account::scenarios::lines_of_run(results));
     data["pacing"] = trimmed(&json!(pacing.unwrap_or_default()), SMALL);
     data["logs"] = logs.iter().map(|log| log.json(scale)).collect();
     data["context"] = trimmed(&json!(crate::record::context::Context::of_results(results)), PROSE);

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use super::columns::Column;
 use super::operations::TimeScale;
 use crate::record::store::{RunDir, file};
+use crate::text::colors::without_colors;
 use crate::text::{shorten, visible};
 
 /// The size limit for all logs together.
@@ -112,7 +113,7 @@ fn read_log(run: &RunDir, path: &str, lengths: &Lengths, budget: u64, around: Op
         if number == 0 && from > 0 {
             continue;
         }
-        let text = String::from_utf8_lossy(line);
+        let text = without_colors(&String::from_utf8_lossy(line));
         let text = text.trim_end_matches(['\n', '\r']).replace('\t', "    ");
         found.lines.push(visible(&shorten(&text, MAX_LINE_CHARS)).into_owned());
         found.times.extend(time_of(lengths, begins));

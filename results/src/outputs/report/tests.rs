@@ -168,7 +168,7 @@ fn links_run_files_and_embeds_logs() {
     let log = &data["logs"][0];
     assert_eq!((&log["node"], &log["cut"]), (&json!("n1"), &json!(true)));
     let lines = log["lines"].as_array().unwrap();
-    assert_eq!((&lines[0], &lines[lines.len() - 1]), (&json!("a line"), &json!("last \\x1b[31mline")));
+    assert_eq!((&lines[0], &lines[lines.len() - 1]), (&json!("a line"), &json!("last line")));
     assert!(log["at"].is_null(), "a log without length samples has no times");
     assert_eq!(data["logs"].as_array().unwrap().len(), 1);
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value};
 
+use crate::text::colors::without_colors;
 use crate::text::{shorten, visible, visible_lines};
 
 /// JavaScript represents integers exactly up to this value.
@@ -61,7 +62,7 @@ pub(super) fn last_lines(text: &str, bytes: usize) -> String {
     while !text.is_char_boundary(from) {
         from += 1;
     }
-    visible_lines(&text[from..])
+    visible_lines(&without_colors(&text[from..]))
 }
 
 #[cfg(test)]

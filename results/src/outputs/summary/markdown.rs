@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::lead::paragraph;
 use super::{FullSummary, MAX_TABLE_ROWS};
-use crate::account::promise;
+use crate::account::{promise, scenarios};
 use crate::judgement::rules::coverage::installed;
 use crate::judgement::rules::progress::Served;
 use crate::record::context::{Context, SuiteCase};
@@ -55,6 +55,7 @@ impl FullSummary<'_> {
             self.write_tables(&mut out);
             item(&mut out, "Operations", [self.operations_line()]);
         }
+        item(&mut out, "Scenarios", scenarios::lines_of_run(results));
         item(&mut out, "Limit", self.limit_lines());
         item(&mut out, "Recovery", self.recovery_line());
         item(&mut out, "No fault", self.unexplained_line());

@@ -3,17 +3,19 @@
 use std::fmt::Write as _;
 
 use checkers::Verdict;
+use checkers::internal::scenarios::Case;
 
 use super::lead::paragraph;
 use super::overview::{MAX_ERRORS, MAX_OUTAGES};
 use super::{Color, FullSummary, MAX_LISTED, WIDTH};
 use crate::account::explanation::Explanation;
-use crate::account::promise;
+use crate::account::{promise, scenarios};
 use crate::judgement::rules::progress::Served;
 use crate::record::check_results::HARNESS;
 use crate::record::coverage::{CoverageVerdict, FaultCoverage};
 use crate::record::exit_code;
 use crate::record::measurements::LIMITS;
+use crate::record::scenarios::{scenario_cases, script_name};
 use crate::record::start_failure::StartFailure;
 use crate::text::{columns, visible, visible_command, wrap, wrap_command};
 
@@ -131,6 +133,7 @@ impl FullSummary<'_> {
     fn render(&self, mut screen: Screen, explanation: &Explanation) -> Screen {
         self.write_verdict(&mut screen);
         write_explanation(&mut screen, explanation, promise::sentence(self.results));
+        self.write_other_cases(&mut screen, explanation);
         screen.row("cause", explanation.invariant.clone(), 3);
         screen.row("when", self.when(explanation), 2);
         screen.row("fault", explanation.fault_sentence.clone(), 20);
@@ -160,6 +163,25 @@ impl FullSummary<'_> {
         }
         screen.row("how often", self.frequency(), 2);
         screen
+    }
+
+    /// Names the script of the race that is shown, and the violations of other requests.
+    fn write_other_cases(&self, screen: &mut Screen, explanation: &Explanation) {
+        let cases = scenario_cases(self.results);
+        let index = explanation.evidence.as_ref().map_or(0, |evidence| evidence.index);
+        let Some(shown) = cases.get(index) else { return };
+        let script =
+            self.report.map(|report| std::path::Path::new(report).with_file_name(script_name(shown)));
+        let script =
+            script.filter(|path| path.exists()).map(|path| visible(&path.to_string_lossy()).into_owned());
+        screen.verbatim("script", script.as_slice());
+        let others = cases
+            .iter()
+            .enumerate()
+            .filter(|(at, it)| it.goes_with.is_none() && *at != shown.goes_with.unwrap_or(index));
+        let line =
+            |(_, case): (_, &Case)| format!("{}: {}, {}", case.anomaly, case.subject, scenarios::rate(case));
+        screen.row("also", limited(others.map(line).collect()), 2);
     }
 
     fn write_verdict(&self, screen: &mut Screen) {
@@ -250,6 +272,7 @@ impl FullSummary<'_> {
             effort.map(|it| format!("the harness used {:.0} % of {} cores", 100.0 * it.share(), it.cores)),
             1,
         );
+        screen.row("scenarios", scenarios::lines_of_run(self.results), 3);
         screen.row("jobs", self.jobs_line(), 2);
         screen.row("limits", self.limit_lines(), 2);
         // These would push a violation off the screen, and an injected fault explains them.
@@ -292,6 +315,11 @@ fn write_explanation(screen: &mut Screen, explanation: &Explanation, promise: Op
     }
     for line in &explanation.log_tail[explanation.log_tail.len().saturating_sub(QUOTED_LINES)..] {
         screen.paragraph("  | ", line, 3);
+    }
+    let width = screen.width - 2;
+    for lines in [explanation.request_lines(width), explanation.comparison_lines(width)] {
+        screen.out.extend(lines.first().map(|_| '\n'));
+        screen.out.extend(lines.iter().map(|line| format!("  {line}\n")));
     }
     screen.out.push('\n');
 }

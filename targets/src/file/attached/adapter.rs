@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use checkers::internal::scenarios::{Case, Outline};
 use checkers::{Name, Process};
 use workloads::Client;
 
 use super::{AttachedTarget, Clients, tls};
+use crate::adapter::own_requests::{Destination, OwnRequests};
 use crate::adapter::secrets::Referred;
 use crate::adapter::service::{RestartPolicy, Role, Service, StartStep};
 use crate::adapter::{
@@ -135,6 +137,7 @@ impl Adapter for AttachedTarget {
             lifecycle: Some(self),
             inspection: Some(self),
             user_programs: Some(self),
+            own_requests: Some(self),
             drills: Some(self),
             ..Capabilities::default()
         }
@@ -306,5 +309,30 @@ impl Drills for AttachedTarget {
     ) -> DrillOutcome {
         let Some(drills) = self.inner().capabilities().drills else { return request.unsupported() };
         drills.drill(request, &self.servers(cluster), &self.for_servers(options)).await
+    }
+}
+
+impl OwnRequests for AttachedTarget {
+    fn outline(&self) -> Outline {
+        self.inner().capabilities().own_requests.map(OwnRequests::outline).unwrap_or_default()
+    }
+
+    fn client(
+        &self,
+        to: Destination<'_>,
+        program: Option<Box<dyn Client>>,
+    ) -> Result<Box<dyn Client>, OptionError> {
+        let inner = self.inner().capabilities().own_requests;
+        let inner = inner.ok_or(OptionError { reason: "only a target file has scenarios".to_owned() })?;
+        let options = &self.for_servers(to.options);
+        inner.client(Destination { cluster: &self.servers(to.cluster), home: to.home, options }, program)
+    }
+
+    fn script(&self, case: &Case, options: &TargetOptions) -> Option<String> {
+        self.inner().capabilities().own_requests?.script(case, &self.for_servers(options))
+    }
+
+    fn tokens(&self) -> Vec<String> {
+        self.inner().capabilities().own_requests.map(OwnRequests::tokens).unwrap_or_default()
     }
 }

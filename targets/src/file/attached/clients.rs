@@ -17,7 +17,7 @@ use crate::file::cluster::ClusterDefinition;
 use crate::file::definition::{ComposeFields, Containers, Definition, Servers, sizes};
 use crate::file::node::NodeDefinition;
 use crate::file::option::OptionDefinition;
-use crate::file::{BUILT_IN, FileTarget};
+use crate::file::{BUILT_IN, FileTarget, scenario};
 use crate::types::NodeAddress;
 
 const COMPOSE: &str = "compose";
@@ -30,6 +30,8 @@ const TOP_FIELDS: &[&str] = &[
     "summary",
     "workloads",
     "workload",
+    scenario::TABLE,
+    scenario::API_OPERATIONS,
     "workload_defaults",
     "redelivers_within",
     "ports",

@@ -30,8 +30,9 @@ impl SampleRequests {
         let client = &target.definition.client;
         let port = client.address.text.rsplit_once(':')?.1.parse().ok()?;
         let scope = target.placeholder_scope(options).ok()?;
-        let [write, read] =
-            client.http_rules()?.write_and_read(&Value::Int(Self::VALUE), &target.templates, &scope)?;
+        let [write, read] = client
+            .http()?
+            .write_and_read(&Value::Int(Self::VALUE), &client.surroundings(&target.templates, &scope))?;
         Some(SampleRequests { port, write, read })
     }
 }

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::Process;
+use checkers::internal::scenarios::{Case, Outline};
 use workloads::Client;
 
 use super::{Kind, ServiceTarget, once};
 use crate::adapter::membership::Membership;
+use crate::adapter::own_requests::{Destination, OwnRequests};
 use crate::adapter::secrets::Referred;
 use crate::adapter::service::{Role, Servers, Service, StartStep};
 use crate::adapter::{About, Adapter, Capabilities, UserPrograms};
@@ -180,6 +182,7 @@ impl Adapter for ServiceTarget {
             formation: Some(self),
             inspection: Some(self),
             user_programs: Some(self),
+            own_requests: Some(self),
             failpoints: Some(self),
             drills: Some(self),
             membership: self.changing_members().map(|_| self as &dyn Membership),
@@ -241,5 +244,29 @@ impl UserPrograms for ServiceTarget {
         }
         context.options = self.front.option_values(options);
         context
+    }
+}
+
+impl OwnRequests for ServiceTarget {
+    fn outline(&self) -> Outline {
+        self.front.outline()
+    }
+
+    fn client(
+        &self,
+        to: Destination<'_>,
+        program: Option<Box<dyn Client>>,
+    ) -> Result<Box<dyn Client>, OptionError> {
+        let cluster = &self.serving().among(to.cluster);
+        let options = &self.own_options(to.options, cluster.len());
+        OwnRequests::client(self.front.as_ref(), Destination { cluster, home: to.home, options }, program)
+    }
+
+    fn script(&self, case: &Case, options: &TargetOptions) -> Option<String> {
+        self.front.script(case, &self.own_options(options, 1))
+    }
+
+    fn tokens(&self) -> Vec<String> {
+        self.front.tokens()
     }
 }

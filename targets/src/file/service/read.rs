@@ -14,7 +14,7 @@ use crate::file::definition::{Definition, Servers};
 use crate::file::node::{NODE_FIELDS, NodeDefinition, check_name};
 use crate::file::probes::Ready;
 use crate::file::restart::Restart;
-use crate::file::{FileTarget, read_file, stepped};
+use crate::file::{FileTarget, read_file, scenario, stepped};
 
 /// The most nodes that a run can have.
 const MAX_NODES: usize = 64;
@@ -25,6 +25,8 @@ const TOP_FIELDS: &[&str] = &[
     "summary",
     "workloads",
     "workload",
+    scenario::TABLE,
+    scenario::API_OPERATIONS,
     "workload_defaults",
     "changed_settings",
     "redelivers_within",
@@ -253,7 +255,8 @@ impl Reader<'_> {
             return Ok((Arc::clone(target), target.definition.workloads.clone()));
         }
         let client = ClientDefinition::read_of_target(self.client)?;
-        let has_own_workloads = client.is_program() || self.top.get("workloads").is_some();
+        let has_own_workloads =
+            client.is_program() || ["workloads", scenario::TABLE].iter().any(|it| self.top.get(it).is_some());
         let front = self.file_target(NodeDefinition::default(), client, 1)?;
         let mut workloads = front.definition.workloads.clone();
         if !has_own_workloads {

@@ -95,7 +95,7 @@ pub(crate) fn replace_estimate(out: &Path, rate: Rate) {
 }
 
 /// Returns a TOML string. It is that of JSON, except that TOML forbids DEL, and terminals obey the controls after it.
-fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let escape = |c: char| if c.is_control() { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
     json!(text).to_string().chars().map(escape).collect()
 }
@@ -126,7 +126,7 @@ fn table(
     let kind = FailureKind::of_name(wanted);
     // A suite judges by the verdict, which only `confirm` looks beyond.
     let expect = match kind {
-        FailureKind::Anomaly => format!("invalid:{wanted}"),
+        FailureKind::Anomaly => format!("invalid:{}", wanted.split(':').next().unwrap_or(wanted)),
         FailureKind::NotRecovered => kind.name().to_owned(),
         _ if kind.is_violation() => format!("invalid:{}", kind.name()),
         _ => "valid".to_owned(),

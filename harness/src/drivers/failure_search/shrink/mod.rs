@@ -21,6 +21,7 @@ mod real;
 mod simulated;
 pub(crate) mod start;
 mod story;
+pub(crate) mod subject;
 mod suspects;
 
 use std::ops::ControlFlow;

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use checkers::registry::anomaly_matches;
+use results::internal::scenario_cases;
 use results::store::RunDir;
 use results::store::file::SCHEDULE;
 
@@ -69,7 +70,9 @@ impl Start {
             let names = Vec::from_iter(sample.anomalies.iter().cloned().chain(others));
             format!("the run has no anomaly `{}`; it has {}", asked.unwrap_or_default(), names.join(", "))
         })?;
-        let name = asked.and_then(|asked| asked.split(':').next()).filter(|_| failure.is_anomaly());
+        let name = asked
+            .and_then(|asked| asked.split(':').next())
+            .filter(|_| failure.is_anomaly() && !failure.is_of_scenario());
         let (wanted, mut moment) =
             (name.map_or_else(|| failure.to_keep(), str::to_owned), failure.moment.clone());
         // Only the strongest anomaly has a known time, and another may need the rest of the run.
@@ -80,7 +83,11 @@ impl Start {
         if !drawn.args.containers.is_shared() {
             drawn.jobs(None)?;
         }
-        let scenarios = with_schedules(&drawn, &dir)?;
+        let case = scenario_cases(&results).into_iter().find(|case| failure.is_case(case));
+        let scenarios = match case {
+            Some(case) => vec![super::subject::narrowed(drawn.clone(), &case)],
+            None => with_schedules(&drawn, &dir)?,
+        };
         Ok(Start {
             wanted,
             moment,

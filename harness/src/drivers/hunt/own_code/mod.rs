@@ -28,7 +28,7 @@ use crate::drivers::failure_search::sample::Sample;
 use at_calls::Reach;
 use layout::Layout;
 use outages::{Load, Way};
-use parts::Part;
+pub(super) use parts::Part;
 use points::{Action, CallPoints};
 use spent::Spent;
 

@@ -10,17 +10,17 @@ use crate::faults::spec::CUSTOM;
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Step};
 
 /// A role, or all servers of a target without roles.
-pub(super) struct Part {
+pub(crate) struct Part {
     /// Empty without roles.
-    pub(super) name: String,
-    pub(super) nodes: Vec<String>,
-    pub(super) is_own: bool,
+    pub(crate) name: String,
+    pub(crate) nodes: Vec<String>,
+    pub(crate) is_own: bool,
     pub(super) has_primary: bool,
 }
 
 impl Part {
     /// Returns the parts that may get faults. Those of the user come first.
-    pub(super) fn all(menu: &Menu) -> Vec<Self> {
+    pub(in crate::drivers::hunt) fn all(menu: &Menu) -> Vec<Self> {
         let plan = menu.plan();
         let mut parts = Vec::new();
         if menu.roles.is_empty() && !menu.has_parts() {
@@ -74,7 +74,7 @@ impl Part {
     }
 
     /// Returns a step with a fault on its nodes, if the target promises to survive that.
-    pub(super) fn fault(
+    pub(in crate::drivers::hunt) fn fault(
         &self,
         menu: &Menu,
         (class, variety): (FaultClass, Option<&str>),

@@ -70,6 +70,12 @@ impl Searcher<'_, '_> {
         let mut drawer = hunter.drawer();
         drawer.room = load_that_ends_in_time(room, &measured);
         drawer.longest = drawer.longest.min(drawer.room);
+        let is_for_scenarios = hunter.menu.has_only_scenarios() || hunter.hunt.drawn % 2 == 1 && self.has_job;
+        if hunter.menu.has_scenarios && is_for_scenarios {
+            let seed = hunter.next_seed();
+            let drawn = hunter.scenario_runs.next(seed, &drawer, &hunter.hunt);
+            return Some(self.begun(Pace::Busy, (Purpose::Search, drawn)));
+        }
         if hunter.menu.aims_at_own_code {
             return self.next_for_own_code(self.open_lanes(), &drawer);
         }

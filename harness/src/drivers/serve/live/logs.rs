@@ -34,6 +34,7 @@ fn tail(file: &fs::File) -> Option<Vec<String>> {
     let mut bytes = vec![0; TAIL_BYTES as usize];
     let length = file.read_at(&mut bytes, from).ok()?;
     let text = format!("{}{}", if from > 0 { "…" } else { "" }, String::from_utf8_lossy(&bytes[..length]));
+    let text = results::internal::without_colors(&text);
     let shown = |line: &str| visible(&shorten(&line.replace('\t', " "), MAX_LINE_CHARS)).into_owned();
     let mut lines: Vec<String> = text.lines().rev().take(MAX_LINES).map(shown).collect();
     lines.reverse();

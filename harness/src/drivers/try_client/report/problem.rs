@@ -263,3 +263,17 @@ pub(crate) static UNDECIDED: Problem = Problem {
 
 pub(crate) static LEFT_OUT: Problem =
     Problem { name: "left-out", level: Level::Note, reason: "", remedy: "" };
+
+pub(crate) static SCENARIO_GAP: Problem = Problem {
+    name: "scenario-gap",
+    level: Level::Error,
+    reason: "No run of this scenario can be valid.",
+    remedy: "",
+};
+
+pub(crate) static PAGE_LIMIT: Problem = Problem {
+    name: "page-limit",
+    level: Level::Error,
+    reason: "A read of the set stopped growing, so runs would report lost elements.",
+    remedy: "The list probably has a page limit. Read all its pages; an HTTP target does so with `next`.",
+};

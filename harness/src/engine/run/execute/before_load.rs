@@ -29,10 +29,13 @@ impl Phases<'_> {
         set_up: Option<Box<dyn Generator>>,
     ) -> Result<Option<BeforeLoad>, ExecuteError> {
         let delivery = self.runner.parts.delivery();
-        if set_up.is_some() || delivery.is_some() || self.old_elements.is_some() {
+        if set_up.is_some() || delivery.is_some() || self.old_elements.is_some() || self.scenarios.is_some() {
             self.phase(phase::SETUP);
         }
         self.note_old_data(load).await?;
+        if let Some(scenarios) = &self.scenarios {
+            scenarios.learn(load, self.interrupt).await?;
+        }
         if let Some(operations) = set_up {
             self.set_up(load, operations).await?;
         }

@@ -1,0 +1,144 @@
+//! What a check must know about the user's scenarios. The first operation of a history has it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::value::Value;
+
+/// The scenarios of a run.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Outline {
+    /// In the order of their file.
+    pub scenarios: Vec<Scenario>,
+    /// The number of operations that the API has, if the file says so.
+    pub api_operations: Option<u64>,
+    /// Whether the run injects faults inside single requests, and sends no pairs.
+    pub has_faults_inside: bool,
+}
+
+/// The requests of one scenario.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Scenario {
+    /// Its name.
+    pub name: String,
+    /// They create the objects of a trial.
+    pub setup: Vec<Request>,
+    /// They change those objects.
+    pub actions: Vec<Request>,
+    /// They show their state.
+    pub looks: Vec<Request>,
+    /// The endings of the fields that are not compared.
+    pub ignore: Vec<String>,
+    /// The subjects to test, such as `order+retire`, or none for all.
+    pub only: Vec<String>,
+}
+
+/// One request of a scenario.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Request {
+    /// Its name, or its number in the setup.
+    pub name: String,
+    /// Such as `POST /items/*/orders`.
+    pub route: String,
+    /// Whether two copies of it differ.
+    pub uses_who: bool,
+    /// Whether its name or its route says that it deletes.
+    pub deletes: bool,
+    /// Whether it may have only a part of its effect.
+    pub may_be_partial: bool,
+    /// Whether it may show an earlier state under a fault.
+    pub may_be_stale: bool,
+}
+
+/// One copy of an action.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Sending {
+    /// The name of the action.
+    pub action: String,
+    /// The value of the variable `who`.
+    pub who: u8,
+}
+
+impl Sending {
+    /// Returns the first copy.
+    pub fn of(action: &str) -> Self {
+        Sending { action: action.to_owned(), who: 1 }
+    }
+}
+
+/// Returns the name of a pair, which does not depend on its order.
+pub fn pair_name(one: &str, other: &str) -> String {
+    format!("{}+{}", one.min(other), one.max(other))
+}
+
+pub(super) fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+pub(super) fn number(value: &Value) -> Option<u64> {
+    value.as_int()?.try_into().ok()
+}
+
+pub(super) fn list<T>(value: &Value, read: fn(&Value) -> T) -> Vec<T> {
+    value.as_list().unwrap_or_default().iter().map(read).collect()
+}
+
+impl Outline {
+    pub(super) fn read(value: &Value) -> Self {
+        Outline {
+            scenarios: list(&value["scenarios"], Scenario::read),
+            api_operations: number(&value["api_operations"]),
+            has_faults_inside: value["has_faults_inside"] == true,
+        }
+    }
+}
+
+impl Scenario {
+    fn read(value: &Value) -> Self {
+        Scenario {
+            name: text(&value["name"]),
+            setup: list(&value["setup"], Request::read),
+            actions: list(&value["actions"], Request::read),
+            looks: list(&value["looks"], Request::read),
+            ignore: list(&value["ignore"], text),
+            only: list(&value["only"], text),
+        }
+    }
+
+    /// Returns the action or the look with this name.
+    pub fn request(&self, name: &str) -> Option<&Request> {
+        self.actions.iter().chain(&self.looks).find(|request| request.name == name)
+    }
+
+    /// Returns whether the run is to test this pair, action or look. An action stands for its pairs too.
+    pub fn includes(&self, subject: &str) -> bool {
+        let names = |wanted: &String| wanted == subject || subject.split('+').any(|part| part == wanted);
+        self.only.is_empty() || self.only.iter().any(names)
+    }
+
+    /// Returns the pairs to send at once. An action meets an equal copy, as after a double click, and another.
+    pub fn pairs(&self) -> Vec<[Sending; 2]> {
+        let mut pairs = Vec::new();
+        for (at, action) in self.actions.iter().enumerate() {
+            let first = Sending::of(&action.name);
+            if action.uses_who {
+                pairs.push([first.clone(), Sending { who: 2, ..first.clone() }]);
+            }
+            pairs.extend(self.actions[at..].iter().map(|other| [first.clone(), Sending::of(&other.name)]));
+        }
+        pairs.retain(|[one, other]| self.includes(&pair_name(&one.action, &other.action)));
+        pairs
+    }
+}
+
+impl Request {
+    fn read(value: &Value) -> Self {
+        Request {
+            name: text(&value["name"]),
+            route: text(&value["route"]),
+            uses_who: value["uses_who"] == true,
+            deletes: value["deletes"] == true,
+            may_be_partial: value["may_be_partial"] == true,
+            may_be_stale: value["may_be_stale"] == true,
+        }
+    }
+}

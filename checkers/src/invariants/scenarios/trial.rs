@@ -1,0 +1,241 @@
+//! One trial: the actions on a new set of objects, and the rounds of looks at them.
+
+use std::collections::BTreeMap;
+
+use super::fields::{prepared, status_marker};
+use super::outline::{Scenario, Sending, pair_name};
+use super::point::{Call, Point};
+use super::step::{Answer, DO, LOOK, Step, TrialKind, map};
+use crate::record::event::{Event, EventType};
+use crate::record::value::Value;
+
+/// What became of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fate {
+    /// It succeeded.
+    Accepted,
+    /// The service refused it, as with a 4xx.
+    Refused,
+    /// The service answered with an error, as with a 500.
+    Failed,
+    /// It may still be running.
+    Unanswered,
+    /// It did not reach the service's own code.
+    Unsent,
+}
+
+/// A request with its outcome.
+#[derive(Clone, Debug)]
+pub struct Exchange {
+    /// The request. A look has no `who`.
+    pub sending: Sending,
+    /// What became of it.
+    pub fate: Fate,
+    /// The answer, with the error as its body if there was none.
+    pub answer: Answer,
+    /// The position of its invocation.
+    pub call: usize,
+    /// In ns since the start of the run.
+    pub began: u64,
+    /// The same for its completion.
+    pub ended: u64,
+}
+
+impl Exchange {
+    /// Reads a completion, whose invocation had this position and time.
+    pub fn of(step: &Step, completion: &Event, call: usize, began: u64) -> Self {
+        let error = completion.error().unwrap_or(&Value::Nil);
+        let is_answered = error.as_map().is_some();
+        let fate = match completion.event_type {
+            EventType::Ok => Fate::Accepted,
+            // A look has no effect, so its errors are all `fail`.
+            EventType::Fail if is_answered && completion.f != *LOOK => Fate::Refused,
+            _ if is_answered => Fate::Failed,
+            EventType::Fail => Fate::Unsent,
+            _ => Fate::Unanswered,
+        };
+        let answer = match fate {
+            Fate::Accepted => Answer::read(&completion.value),
+            Fate::Refused | Fate::Failed => Answer::read(error),
+            Fate::Unanswered | Fate::Unsent => Answer { body: error.clone(), ..Answer::default() },
+        };
+        let sending = Sending { action: step.name.clone(), who: step.who };
+        Exchange { sending, fate, answer, call, began, ended: completion.time }
+    }
+
+    /// Returns whether the service has answered it.
+    pub fn is_answered(&self) -> bool {
+        self.fate <= Fate::Failed
+    }
+
+    pub(super) fn is_sure_success(&self) -> bool {
+        self.fate == Fate::Accepted && !self.answer.may_be_refusal
+    }
+
+    /// Returns whether a look has shown an object, and not its absence or an error.
+    pub(super) fn shows_object(&self) -> bool {
+        self.fate == Fate::Accepted && self.answer.status < 300
+    }
+
+    /// Returns its outcome in a word or two.
+    pub(super) fn outcome(&self) -> String {
+        match (self.fate, self.answer.status) {
+            (Fate::Unanswered, _) => "no answer".to_owned(),
+            (Fate::Unsent, _) => "not served".to_owned(),
+            (_, status @ 200..) => status.to_string(),
+            (Fate::Accepted, _) => "ok".to_owned(),
+            (Fate::Refused, _) => "refused".to_owned(),
+            (Fate::Failed, _) => "an error".to_owned(),
+        }
+    }
+
+    /// Returns its outcome with the beginning of the answer.
+    pub(super) fn complaint(&self) -> String {
+        let Answer { request, body, .. } = &self.answer;
+        let body = body.as_str().map_or_else(|| body.to_string(), str::to_owned);
+        match self.is_answered() {
+            true => format!("{request} gave {} {body:.500}", self.outcome()).trim().to_owned(),
+            false => format!("{body:.600}"),
+        }
+    }
+}
+
+/// One answer to each look.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Round {
+    number: u64,
+    /// The number of actions before it.
+    pub(super) acts: usize,
+    pub(super) looks: BTreeMap<String, Exchange>,
+    pub(super) is_whole: bool,
+    pub(super) is_last: bool,
+    pub(super) is_disturbed: bool,
+    pub(super) time: u64,
+}
+
+impl Round {
+    /// Returns the body of each look by its name, or its status if it has none.
+    pub(super) fn state(&self) -> Value {
+        let shown = |look: &Exchange| match look.shows_object() {
+            true => look.answer.body.clone(),
+            false => status_marker(look.answer.status),
+        };
+        map(self.looks.iter().map(|(name, look)| (name.as_str().into(), shown(look))).collect())
+    }
+}
+
+/// The record of one trial.
+#[derive(Clone, Debug, Default)]
+pub struct Trial {
+    /// Its number.
+    pub id: u64,
+    /// What it does.
+    pub kind: TrialKind,
+    /// See [`Step::is_control`].
+    pub is_control: bool,
+    /// The variable `fresh`.
+    pub fresh: String,
+    /// In the order in which they were sent.
+    pub acts: Vec<Exchange>,
+    /// Whether a fault was in force between its setup and its first look.
+    pub is_disturbed: bool,
+    /// Whether a request has reached its point.
+    pub is_struck: bool,
+    /// The request that has the point, and that point.
+    pub(super) point: Option<(String, Point)>,
+    pub(super) kept: Vec<(Value, Value)>,
+    pub(super) rounds: Vec<Round>,
+    pub(super) began: u64,
+}
+
+impl Trial {
+    pub(super) fn add(&mut self, scenario: &Scenario, f: &str, step: &Step, mut exchange: Exchange) {
+        let answer = &mut exchange.answer;
+        self.is_disturbed |= answer.is_disturbed && step.round == 0;
+        self.is_struck |= answer.is_struck;
+        self.kept.extend(answer.kept.as_map().unwrap_or_default().iter().cloned());
+        if let Some(point) = &step.point {
+            self.point = Some((step.name.clone(), point.clone()));
+        }
+        answer.body = prepared(&answer.body, &step.name, &self.fresh, &scenario.ignore);
+        if f == DO {
+            let at = self.acts.partition_point(|earlier| earlier.began <= exchange.began);
+            self.acts.insert(at, exchange);
+        } else if f == LOOK && exchange.is_answered() {
+            let needed = if self.kind == TrialKind::Read { 1 } else { scenario.looks.len() };
+            self.add_look(step, exchange, needed);
+        }
+    }
+
+    fn add_look(&mut self, step: &Step, look: Exchange, needed: usize) {
+        let new = || Round { number: step.round, acts: self.acts.len(), ..Round::default() };
+        let mut round = self.rounds.pop_if(|round| round.number == step.round).unwrap_or_else(new);
+        round.is_last = step.is_last;
+        round.is_disturbed |= look.answer.is_disturbed;
+        round.time = look.ended;
+        round.looks.insert(step.name.clone(), look);
+        round.is_whole = round.looks.len() == needed;
+        self.rounds.push(round);
+    }
+
+    /// Returns the whole rounds that follow all its actions. A read under a fault can be wrong by itself, so such
+    /// a round counts only as the first.
+    pub(super) fn outcomes(&self) -> Vec<&Round> {
+        let mut rounds = self.rounds.iter().filter(|round| round.is_whole && round.acts == self.acts.len());
+        rounds.next().into_iter().chain(rounds.filter(|round| !round.is_disturbed)).collect()
+    }
+
+    pub(super) fn last_state(&self) -> Value {
+        self.outcomes().last().map(|round| round.state()).unwrap_or_default()
+    }
+
+    /// Returns the number of its next round.
+    pub fn next_round(&self) -> u64 {
+        self.rounds.last().map_or(0, |round| round.number.saturating_add(1))
+    }
+
+    /// Returns the number of rounds that show the outcome of all its actions.
+    pub fn looks_since_acts(&self) -> usize {
+        self.outcomes().len()
+    }
+
+    /// Returns whether it has had its look after the whole wait.
+    pub(super) fn has_last_look(&self) -> bool {
+        self.outcomes().last().is_some_and(|round| round.is_last)
+    }
+
+    /// Returns whether a fault or a missing answer keeps it from counting as a serial trial.
+    pub(super) fn is_spoiled(&self) -> bool {
+        self.is_disturbed || !self.acts.iter().all(Exchange::is_answered) || self.outcomes().is_empty()
+    }
+
+    /// Returns the call at which a request is held, or gets its fault.
+    pub fn call(&self) -> Option<&Call> {
+        self.point.as_ref()?.1.call.as_ref()
+    }
+
+    /// Returns its actions in their order.
+    pub fn order(&self) -> Vec<Sending> {
+        self.acts.iter().map(|act| act.sending.clone()).collect()
+    }
+
+    pub(super) fn fates(&self) -> Vec<Fate> {
+        self.acts.iter().map(|act| act.fate).collect()
+    }
+
+    /// Returns the pair, the action or the look that it tests.
+    pub fn subject(&self) -> String {
+        match (self.kind, &self.acts[..], &self.point) {
+            (TrialKind::Race, [one, other], _) => pair_name(&one.sending.action, &other.sending.action),
+            (_, _, Some((request, _))) => request.clone(),
+            _ => String::new(),
+        }
+    }
+
+    /// Returns the calls of its action or its look with this name.
+    pub(super) fn calls_of(&self, request: &str) -> &[Call] {
+        let looks = self.rounds.first().into_iter().flat_map(|round| round.looks.values());
+        let found = self.acts.iter().chain(looks).find(|it| it.sending.action == request);
+        found.map_or(&[], |exchange| &exchange.answer.calls)
+    }
+}

@@ -1,0 +1,55 @@
+//! Starts the load with the clients of a run, and with what wraps them.
+
+use std::sync::Arc;
+
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
+use super::Phases;
+use crate::engine::plan::Plan;
+use crate::engine::run::load::{Load, LoadOptions, Servers, compared};
+use crate::engine::run::opener::{UntilLongerWait, WithConnectLimit};
+use crate::engine::run::program::RunClients;
+use crate::engine::run::proxied;
+use crate::engine::run::resilience::Resilient;
+
+/// The random stream for the workload. The schedule uses other streams of the same seed.
+const LOAD_STREAM: u64 = 100;
+
+impl Phases<'_> {
+    pub(super) fn start_load(&self) -> Load {
+        let mut rng = ChaCha8Rng::seed_from_u64(self.plan.seed);
+        rng.set_stream(LOAD_STREAM);
+        if let Some(warning) = self.plan.proxy_warning(self.cluster.addresses()) {
+            self.progress.warn(self.recorder, warning);
+        }
+        let open =
+            |plan: &Plan| RunClients::new(plan, self.cluster, self.links, self.recorder.beside("nodes"));
+        let mut clients =
+            compared(self.plan.workload.as_ref(), UntilLongerWait::of(self.plan, self.patience, open));
+        if let Some(old) = &self.old_elements {
+            clients = old.hide_from(clients);
+        }
+        if let Some(scenarios) = &self.scenarios {
+            clients = scenarios.with_faults(clients, self.plan.op_timeout);
+        }
+        if self.plan.resilience.is_used() {
+            clients = self.resilient.get_or_init(|| Arc::new(Resilient::new(self.plan, clients))).clone();
+        }
+        Load::start_on(
+            if self.shared.is_some() { Servers::Shared } else { Servers::Own },
+            Arc::clone(&self.programs),
+            LoadOptions {
+                concurrency: self.plan.concurrency,
+                nodes: self.cluster.serving().iter().map(|name| name.as_str().into()).collect(),
+                op_timeout: self.plan.op_timeout,
+            },
+            Arc::clone(self.recorder),
+            Arc::new(WithConnectLimit(
+                self.plan.connect_timeout,
+                proxied::through(self.proxy, self.plan.concurrency, clients),
+            )),
+            rng,
+        )
+    }
+}

@@ -1,0 +1,38 @@
+//! The capability of a target file that lists requests of the tested service.
+
+use checkers::internal::scenarios::{Case, Outline};
+use workloads::Client;
+
+use crate::types::{NodeAddress, OptionError, TargetOptions};
+
+/// Where the client of a scenario sends its requests.
+pub struct Destination<'a> {
+    /// All nodes.
+    pub cluster: &'a [NodeAddress],
+    /// The position of its own among those that serve clients.
+    pub home: usize,
+    /// The options of the target.
+    pub options: &'a TargetOptions,
+}
+
+/// The scenarios and the login of a target file.
+pub trait OwnRequests: Send + Sync {
+    /// Returns its scenarios, of which there may be none.
+    fn outline(&self) -> Outline;
+
+    /// Returns a client for their steps. `program` performs those with `call`.
+    ///
+    /// # Errors
+    /// Fails if the address of the node cannot be rendered.
+    fn client(
+        &self,
+        to: Destination<'_>,
+        program: Option<Box<dyn Client>>,
+    ) -> Result<Box<dyn Client>, OptionError>;
+
+    /// Returns a Python program that repeats a race without Stormglass, if its requests allow that.
+    fn script(&self, case: &Case, options: &TargetOptions) -> Option<String>;
+
+    /// Returns the tokens and cookies that the service has given out.
+    fn tokens(&self) -> Vec<String>;
+}
