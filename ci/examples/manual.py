@@ -52,7 +52,8 @@ class File:
 
 def pages() -> list[Path]:
     """Leaves out the guides that need an engine, which ci/container-guides runs."""
-    in_docs = [page for page in sorted(ROOT.glob("docs/**/*.md")) if page.parent != ROOT / "docs/containers"]
+    with_containers = {*ROOT.glob("docs/containers/*.md"), ROOT / "docs/own/scenarios.md"}
+    in_docs = sorted(set(ROOT.glob("docs/**/*.md")) - with_containers)
     return [ROOT / "README.md", *in_docs]
 
 
