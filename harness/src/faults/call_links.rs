@@ -74,6 +74,7 @@ impl CallLinks {
         let named = self
             .all()
             .filter(|it| is_named(&point.caller, &it.caller) && is_named(&point.callee, &it.callee))
+            .filter(|it| step.has_link(&it.caller, &it.callee))
             .filter(|it| point.prelude != Prelude::Restart || !self.is_spared(&it.caller));
         if matches!(step.fault, Fault::KillClient(_) | Fault::PauseClient(_)) {
             return named.filter(is_of_client).collect();

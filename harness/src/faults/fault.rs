@@ -307,6 +307,13 @@ impl Fault {
         }
     }
 
+    /// Replaces the selector of a fault that always has one.
+    pub(crate) fn select(&mut self, selector: NodeSelector) {
+        if let Some(aim) = node_field!(self, aim) {
+            *aim = selector;
+        }
+    }
+
     /// Returns the selected nodes, or `None` if the fault selects none or its selector is unresolved.
     pub(crate) fn nodes(&self) -> Option<&[String]> {
         match self {

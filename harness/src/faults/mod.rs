@@ -23,6 +23,7 @@
 
 pub(crate) mod call_links;
 pub(crate) mod class;
+pub(crate) mod entry;
 #[cfg(test)]
 #[allow(dead_code, reason = "the tests of `machines` use the rest")]
 #[path = "../../machines/src/nodes/fake.rs"]

@@ -7,19 +7,46 @@ use network::Partition;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+use super::class::FaultClass;
+use super::entry::{Entry, Settings};
 use super::fault::Fault;
 use super::kinds::client::CLIENTS;
 use super::selector::NodeSelector;
 use super::spec::{CUSTOM, FaultSpec};
 
 /// The nodes among which a fault selects.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Place {
     /// What the user has named after `@`, such as `worker` or `api+db`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,
     pub(crate) nodes: Vec<String>,
+    /// If a `network` fault affects only the links between two places, the nodes of the first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) side: Vec<String>,
+    /// Those of the nodes that a partition cuts off from all others, if they are known only at injection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) isolated: Option<NodeSelector>,
+}
+
+impl Place {
+    pub(crate) fn new(name: Option<String>, nodes: Vec<String>) -> Self {
+        Place { name, nodes, ..Place::default() }
+    }
+
+    /// Returns whether a `network` fault on this place may affect the link.
+    pub(crate) fn has_link(&self, from: &String, to: &String) -> bool {
+        let is_within = self.nodes.contains(from) && self.nodes.contains(to);
+        self.side.is_empty() || is_within && self.side.contains(from) != self.side.contains(to)
+    }
+}
+
+/// Separates the `selected` nodes from the rest of `all`.
+pub(super) fn cut_off(selected: &[String], all: &[String]) -> Partition {
+    let (inside, outside): (Vec<&str>, Vec<&str>) =
+        all.iter().map(String::as_str).partition(|node| selected.iter().any(|it| it == node));
+    Partition::between(&inside, &outside)
 }
 
 /// An entry of `--faults` that names a role or a node, as in `kill@worker` or `kill@queue.primaries`.
@@ -32,11 +59,13 @@ pub(crate) struct PlacedEntry<'a> {
 }
 
 impl<'a> PlacedEntry<'a> {
-    /// Returns `None` if the entry has no `@`, or a plain selector after it.
+    /// Returns `None` if the entry has no `@`, or a selector that the fault itself reads.
     pub(crate) fn parse(entry: &'a str) -> Option<Self> {
         let (fault, place) = entry.rsplit_once('@')?;
         let is_in_glob = place.contains(')');
-        if is_in_glob || place == CLIENTS || NodeSelector::named(place).is_some() {
+        let is_program = place == CLIENTS && !fault.starts_with(FaultClass::Network.name());
+        let is_selector = NodeSelector::named(place).is_some() && fault != FaultClass::Partition.name();
+        if is_in_glob || is_program || is_selector {
             return None;
         }
         let (name, selector) = place.split_once('.').map_or((place, None), |(name, it)| (name, Some(it)));
@@ -59,8 +88,9 @@ pub(crate) fn named_places(faults: Option<&str>, schedule: Option<&Path>) -> BTr
     struct StoredStep {
         among: Option<Place>,
     }
-    let entries = faults.unwrap_or_default().split(',').filter_map(|entry| PlacedEntry::parse(entry.trim()));
-    let mut names = Vec::from_iter(entries.map(|entry| entry.name.to_owned()));
+    let entries = faults.unwrap_or_default().split(',').flat_map(|entry| Entry::parse(entry.trim()));
+    let place_of = |entry: Entry| Some(PlacedEntry::parse(&entry.fault)?.name.to_owned());
+    let mut names = Vec::from_iter(entries.filter_map(place_of));
     let stored = schedule.and_then(|path| serde_json::from_slice::<Stored>(&std::fs::read(path).ok()?).ok());
     names.extend(stored.unwrap_or_default().steps.into_iter().filter_map(|step| step.among?.name));
     names.iter().flat_map(|name| name.split('+')).map(str::to_owned).collect()
@@ -74,11 +104,12 @@ pub(crate) struct Request {
     pub(crate) place: Option<Place>,
     /// For `partition@ROLE`, which nodes of the role are cut off from all other nodes.
     pub(crate) isolated: Option<NodeSelector>,
+    pub(crate) settings: Settings,
 }
 
 impl From<FaultSpec> for Request {
     fn from(spec: FaultSpec) -> Self {
-        Request { spec, place: None, isolated: None }
+        Request { spec, place: None, isolated: None, settings: Settings::default() }
     }
 }
 
@@ -116,11 +147,10 @@ impl Request {
         rng: &mut ChaCha8Rng,
     ) -> Fault {
         let nodes = self.nodes(all);
-        let Some(selected) = self.isolated.and_then(|selector| selector.draw(nodes, rng)) else {
+        let Some(selector) = self.isolated else {
             return self.spec.draw(nodes, clients, failpoints, rng);
         };
-        let (inside, outside): (Vec<&str>, Vec<&str>) =
-            all.iter().map(String::as_str).partition(|node| selected.iter().any(|it| it == node));
-        Fault::Partition { kind: CUSTOM.to_owned(), grudge: Some(Partition::between(&inside, &outside)) }
+        let grudge = selector.draw(nodes, rng).map(|selected| cut_off(&selected, all));
+        Fault::Partition { kind: CUSTOM.to_owned(), grudge }
     }
 }

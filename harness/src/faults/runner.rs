@@ -476,9 +476,7 @@ impl FaultRunner {
             }
             Mechanism::Links(conditions) => match self.connections_for(fault) {
                 Some(connections) => connections.degrade(step, nodes, conditions, stop).await,
-                None => {
-                    self.link_faults.begin(id, &fault.kind(), nodes, self.cluster.names(), conditions).await
-                }
+                None => self.link_faults.begin(step, nodes, self.cluster.names(), conditions).await,
             },
             Mechanism::Stop(mut task) => {
                 if let Task::Terminate { grace_ms } = &mut task {

@@ -50,6 +50,12 @@ pub(crate) struct Step {
     pub(crate) at_ms: u64,
     /// The duration of the fault.
     pub(crate) for_ms: u64,
+    /// Whether `for_ms` counts from the moment at which the effect is verified, as a length that the user gave does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) full_length: bool,
+    /// The share of all requests that `network:late` holds. Without it, one request at a time is late.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share: Option<f64>,
     /// An event to wait for, starting at `at_ms`. The step is skipped if the event does not occur within
     /// `for_ms`. A point has `within_ms` instead, and its fault then lasts for the whole of `for_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -93,6 +99,8 @@ impl Step {
             id,
             at_ms,
             for_ms,
+            full_length: false,
+            share: None,
             after: None,
             delay_ms: 0,
             within_ms: None,
@@ -120,6 +128,16 @@ impl Step {
     /// Returns the role or node that the user has named for the fault.
     pub(crate) fn place_name(&self) -> Option<&str> {
         self.among.as_ref()?.name.as_deref()
+    }
+
+    /// Like [`Place::has_link`].
+    pub(crate) fn has_link(&self, from: &String, to: &String) -> bool {
+        self.among.as_ref().is_none_or(|place| place.has_link(from, to))
+    }
+
+    /// Returns whether its `network` fault affects only the links between two places.
+    pub(crate) fn is_between_places(&self) -> bool {
+        self.among.as_ref().is_some_and(|place| !place.side.is_empty())
     }
 
     /// Like [`Fault::is_named`], and `name` may end with a place.

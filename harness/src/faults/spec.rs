@@ -18,8 +18,8 @@ use super::kinds::{disk, network};
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 pub use error::FaultError;
-use error::parse_selector;
-pub(crate) use named::{NamedSpec, OLD_PRIMARY_RETURNS, Placement};
+pub(crate) use error::parse_selector;
+pub(crate) use named::{NamedSpec, OLD_PRIMARY_RETURNS, Placement, duration};
 pub(crate) use shuffle::counterpart;
 
 /// One entry of `--faults`: a class with optional restrictions, a pattern, or one particular fault.
@@ -151,7 +151,9 @@ impl FromStr for FaultSpec {
 
 fn partition(text: &str, kind: Option<&str>, more: bool) -> Result<FaultSpec, FaultError> {
     if more {
-        let reason = "a partition takes only a shape, as in `partition:majority`".to_owned();
+        let reason =
+            "a partition takes a shape or a selector, as in `partition:halves` or `partition@primaries`"
+                .to_owned();
         return Err(FaultError::Amount { given: text.to_owned(), reason });
     }
     let Some(kind) = kind else { return Ok(FaultSpec::AnyPartition) };
@@ -231,8 +233,8 @@ impl NodeFaultSpec {
                 false => format!("this fault takes no amount; these do: {}", which.join(", ")),
             }));
         };
-        let value =
-            unit.parse(amount).ok_or_else(|| bad(format!("write the amount as {}", unit.example())))?;
+        let remedy = || format!("write the amount as {}, and a length as `/for=10s`", unit.example());
+        let value = unit.parse(amount).ok_or_else(|| bad(remedy()))?;
         if !unit.allows(value) {
             return Err(bad(format!("`{amount}` is out of range")));
         }
@@ -263,6 +265,13 @@ impl FaultSpec {
             FaultSpec::Pattern(_) => vec![FaultClass::Partition, FaultClass::Kill],
             FaultSpec::Named(_) => Vec::new(),
         }
+    }
+
+    /// Returns whether a value after `=` can be an amount, such as a latency or a grace period.
+    pub(super) fn takes_amount(&self) -> bool {
+        let FaultSpec::OnNodes(spec) = self else { return false };
+        let possible = spec.variety().map_or(spec.class.varieties(), std::slice::from_ref);
+        spec.class.amount().is_some() || possible.iter().any(|variety| variety.amount.is_some())
     }
 
     /// Returns the partition that the fault needs, if it acts on an isolated primary.
@@ -399,7 +408,7 @@ mod tests {
             ("disk:full(*.log)", "only `disk:flip`, `disk:truncate`, `disk:rollback` take a glob"),
             ("disk:flip(a**)", "invalid glob `a**`"),
             ("kill=3s", "this fault takes no amount"),
-            ("partition:one@all", "a partition takes only a shape"),
+            ("partition:one@all", "a partition takes a shape or a selector"),
         ] {
             let error = text.parse::<FaultSpec>().unwrap_err().to_string();
             assert!(error.contains(expected), "{error}\nshould contain\n{expected}");

@@ -13,6 +13,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::segment::{End, Segment};
 
+/// The most connections on which one fault holds a request.
+const MAX_LATE: usize = 1024;
 /// How long after its client gave up a late request arrives.
 const PAST_CLOSE_MS: RangeInclusive<u64> = 10..=200;
 /// The time between a late request and the end of its connection, in which the server executes it.
@@ -33,6 +35,8 @@ pub enum ConnectionEffect {
     HalfOpen,
     /// One request at a time is held for this long, or else until its client has given up.
     Late(Option<Duration>),
+    /// The same, on any number of connections at once.
+    ManyLate(Option<Duration>),
 }
 
 /// A fault on the connections of some links.
@@ -98,12 +102,11 @@ struct Active {
     counts: ConnectionCounts,
     /// Whether each connection that was seen is half-open.
     known: BTreeMap<(End, End), bool>,
-    held: Option<Held>,
+    held: BTreeMap<(End, End), Held>,
 }
 
 /// What a client has sent since its late request.
 struct Held {
-    connection: (End, End),
     frames: Vec<Outgoing>,
     until: Option<Instant>,
 }
@@ -121,7 +124,8 @@ impl ConnectionFaults {
 
     pub(crate) fn inject(&self, id: u64, fault: ConnectionFault) {
         let rng = ChaCha8Rng::seed_from_u64(fault.seed);
-        let active = Active { fault, rng, counts: BTreeMap::new(), known: BTreeMap::new(), held: None };
+        let active =
+            Active { fault, rng, counts: BTreeMap::new(), known: BTreeMap::new(), held: BTreeMap::new() };
         let mut state = self.state();
         state.faults.insert(id, active);
         self.is_busy.store(true, Relaxed);
@@ -135,7 +139,7 @@ impl ConnectionFaults {
     pub(crate) fn heal(&self, id: u64) -> ConnectionCounts {
         let mut state = self.state();
         let Some(active) = state.faults.remove(&id) else { return ConnectionCounts::new() };
-        state.queued.extend(active.held.into_iter().flat_map(Held::release));
+        state.queued.extend(active.held.into_values().flat_map(Held::release));
         active.counts
     }
 
@@ -160,7 +164,9 @@ impl ConnectionFaults {
             }
             ConnectionEffect::Reset => active.reset(link, &segment, queued),
             ConnectionEffect::HalfOpen => active.leave_half_open(link, &segment, queued),
-            ConnectionEffect::Late(delay) => active.hold(link, &segment, frame, delay),
+            ConnectionEffect::Late(delay) | ConnectionEffect::ManyLate(delay) => {
+                active.hold(link, &segment, frame, delay)
+            }
         })
     }
 
@@ -171,8 +177,9 @@ impl ConnectionFaults {
         }
         let State { faults, queued } = &mut *self.state();
         for active in faults.values_mut() {
-            let over = active.held.take_if(|held| held.until.is_some_and(|until| until <= Instant::now()));
-            queued.extend(over.into_iter().flat_map(Held::release));
+            let over =
+                active.held.extract_if(.., |_, held| held.until.is_some_and(|until| until <= Instant::now()));
+            queued.extend(over.flat_map(|(_, held)| held.release()));
         }
         let now = Instant::now();
         let due = queued.extract_if(.., |(at, _)| *at <= now).map(|(_, frame)| frame).collect();
@@ -237,12 +244,14 @@ impl Active {
             return false;
         }
         let connection = segment.connection();
-        if self.held.is_none() && segment.has_payload && self.picks() {
+        let most = if matches!(self.fault.effect, ConnectionEffect::ManyLate(_)) { MAX_LATE } else { 1 };
+        let has_room = self.held.len() < most && !self.held.contains_key(&connection);
+        if has_room && segment.has_payload && self.picks() {
             self.count("requests_delayed");
             let until = delay.map(|delay| Instant::now() + delay);
-            self.held = Some(Held { connection, frames: Vec::new(), until });
+            self.held.insert(connection, Held { frames: Vec::new(), until });
         }
-        let Some(held) = self.held.as_mut().filter(|held| held.connection == connection) else {
+        let Some(held) = self.held.get_mut(&connection) else {
             return false;
         };
         if held.frames.len() < MAX_HELD_FRAMES {

@@ -3,6 +3,7 @@
 use results::internal::NO_FAULTS;
 
 use crate::drivers::varieties::variety;
+use crate::faults::entry::{Entry, Settings};
 use crate::faults::kinds::network::{HOLDS_LINKS, HOLDS_MESSAGES};
 use crate::faults::place::PlacedEntry;
 use crate::faults::spec::{FaultError, NamedSpec, OLD_PRIMARY_RETURNS, Placement};
@@ -28,6 +29,7 @@ pub(super) struct Choice {
     pub(super) spec: FaultSpec,
     /// What follows the `@`, if the entry names a role or a node.
     pub(super) place: Option<String>,
+    pub(super) settings: Settings,
     pub(super) is_promised: bool,
 }
 
@@ -47,6 +49,11 @@ pub(super) fn on_nodes(class: FaultClass, kind: Option<&str>, aim: Option<NodeSe
 impl Choice {
     /// Parses one entry of `--faults` as a promised fault.
     pub(super) fn parse(entry: &str) -> Result<Self, FaultError> {
+        let Entry { fault, settings } = Entry::parse(entry)?;
+        Ok(Choice { entry: entry.to_owned(), settings, ..Choice::without_settings(&fault)? })
+    }
+
+    fn without_settings(entry: &str) -> Result<Self, FaultError> {
         if let Some(placed) = PlacedEntry::parse(entry) {
             let place = entry.rsplit_once('@').map(|(_, place)| place.to_owned());
             return Ok(Choice { entry: entry.to_owned(), place, ..Choice::parse(placed.fault)? });
@@ -56,7 +63,13 @@ impl Choice {
             (None, Ok(standard)) => standard,
             (None, Err(error)) => FaultSpec::Named(NamedSpec::parse_process(entry)?.ok_or(error)?),
         };
-        Ok(Choice { entry: entry.to_owned(), spec, place: None, is_promised: true })
+        Ok(Choice {
+            entry: entry.to_owned(),
+            spec,
+            place: None,
+            settings: Settings::default(),
+            is_promised: true,
+        })
     }
 
     /// Returns a choice for each variety that an entry of `hunt.survives` includes.
@@ -102,7 +115,9 @@ impl Choice {
         if kinds.is_empty() {
             return vec![self];
         }
-        let narrowed = kinds.iter().filter_map(|kind| Choice::parse(&format!("{}:{kind}", self.name())).ok());
+        let narrowed = kinds
+            .iter()
+            .filter_map(|kind| Choice::parse(&format!("{}:{kind}{}", self.name(), self.settings)).ok());
         let target = self.place.as_deref().or(self.aim().map(|aim| aim.name()));
         narrowed.map(|choice| target.and_then(|target| choice.on(target)).unwrap_or(choice)).collect()
     }

@@ -58,7 +58,8 @@ const SUPPLY_INTERVAL: Duration = Duration::from_secs(2);
 
 fn suits_a_trial(choice: &Choice) -> bool {
     let is_listed = |class| MAIN_CLASSES.contains(&class) || OTHER_CLASSES.contains(&class);
-    choice.is_standard() && choice.class().is_some_and(is_listed)
+    // A trial chooses its own length.
+    choice.settings.length_ms.is_none() && choice.is_standard() && choice.class().is_some_and(is_listed)
 }
 
 fn ms(seconds: f64) -> u64 {

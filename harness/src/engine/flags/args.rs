@@ -30,7 +30,7 @@ fn timeout_scope() -> impl TypedValueParser<Value = TimeoutScope> {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   stormglass run raft-kv
-  stormglass run raft-kv --bug raft.leader-reads-locally -f partition:primaries
+  stormglass run raft-kv --bug raft.leader-reads-locally -f partition@primaries
   stormglass run redis --faults kill,disk:lose-unsynced --workload set
   stormglass run etcd --nodes 3 --workload append --profile brutal
   stormglass run redis --endpoint db1:6379
@@ -146,8 +146,9 @@ pub(crate) struct RunArgs {
 
     /// Faults to inject: a comma-separated list, `all` or `none` [default: partition,kill,pause]
     ///
-    /// Write each fault as `CLASS[:VARIETY][=AMOUNT][@NODES]`, for example `kill`, `clock:strobe=200ms`
-    /// or `disk:full@primaries`. See `stormglass list faults`.
+    /// Write each fault as `CLASS[:VARIETY][=AMOUNT][@PLACE][/for=LENGTH]`, for example `kill=10s@broker`,
+    /// `partition@primaries` or `network:delay=500ms@api+db/for=5s`. If a fault has no amount, `=` gives its
+    /// length. See `stormglass list faults`.
     #[arg(short, long, value_name = "LIST", help_heading = "Faults")]
     pub(crate) faults: Option<String>,
     /// Use a predefined set of faults instead of --faults

@@ -370,7 +370,13 @@ fn drawn(
         return Err(PlanError::Bad(format!("--faults: {reason}")));
     }
     for name in left_out {
-        let message = no_room(args, interval, name);
+        let message = match faults.iter().any(|request| request.settings.length_ms.is_some()) {
+            true => format!(
+                "--time-limit {:?} leaves no room for {name}; increase the time limit or shorten the faults",
+                args.time_limit
+            ),
+            false => no_room(args, interval, name),
+        };
         if strictness == Strictness::Required {
             return Err(PlanError::Bad(message));
         }

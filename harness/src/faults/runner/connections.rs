@@ -62,8 +62,8 @@ impl ConnectionFaults {
         conditions: Conditions,
         stop: &watch::Receiver<bool>,
     ) -> Injection {
-        let rule = Degradation::new(&step.fault.kind(), conditions, ends, &self.names, step.seed());
-        if let Some(fault) = rule.in_switch(self.links_between_roles(ends), step.seed())
+        let rule = Degradation::new(step, conditions, ends, &self.names);
+        if let Some(fault) = rule.in_switch(self.links_between_roles(step, ends), step.seed())
             && self.links.break_connections(step.id, fault)
         {
             self.between_roles.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id);
@@ -71,13 +71,17 @@ impl ConnectionFaults {
         self.begin(step, Arc::new(rule), stop).await
     }
 
-    /// Returns the links between different roles that have one of `ends` on either side.
-    fn links_between_roles(&self, ends: &[String]) -> BTreeSet<(usize, usize)> {
+    /// Returns the links between different roles that have one of `ends` on either side, or those between the step's places.
+    fn links_between_roles(&self, step: &Step, ends: &[String]) -> BTreeSet<(usize, usize)> {
         let role = |node: usize| self.roles.iter().position(|role| role.has(&self.names[node]));
         let is_selected = |node: usize| ends.contains(&self.names[node]);
         let nodes = 0..self.names.len();
         let all = nodes.clone().flat_map(|from| nodes.clone().map(move |to| (from, to)));
-        all.filter(|&(from, to)| role(from) != role(to) && (is_selected(from) || is_selected(to))).collect()
+        let is_affected = |&(from, to): &(usize, usize)| match step.is_between_places() {
+            true => step.has_link(&self.names[from], &self.names[to]),
+            false => role(from) != role(to) && (is_selected(from) || is_selected(to)),
+        };
+        all.filter(is_affected).collect()
     }
 
     /// Replaces a step's partition without healing in between.

@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 
 use super::outcome::{Healing, Injection};
 use crate::faults::kinds::network::{hold, links};
+use crate::faults::schedule::Step;
 
 const PROBE_MISMATCH: &str = "the probe results do not match the link conditions";
 
@@ -34,16 +35,18 @@ impl LinkFaults {
         LinkFaults { links, steps: Mutex::default(), has_independent_servers }
     }
 
-    /// Applies a variety to the links of the `affected` nodes.
+    /// Applies the step's variety to the links of the `affected` nodes.
     pub(super) async fn begin(
         &self,
-        id: u64,
-        variety: &str,
+        step: &Step,
         affected: &[String],
         names: &[String],
         conditions: Conditions,
     ) -> Injection {
-        let links = links(variety, affected, names);
+        let id = step.id;
+        let variety = &step.fault.kind();
+        let mut links = links(variety, affected, names);
+        links.retain(|(from, to)| step.has_link(from, to));
         if links.is_empty() {
             return Injection::Skipped("there is no link between nodes to degrade".to_owned());
         }

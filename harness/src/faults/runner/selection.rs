@@ -11,6 +11,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::faults::fault::Fault;
 use crate::faults::kinds::network::has_only_clients;
+use crate::faults::place::cut_off;
 use crate::faults::schedule::Step;
 use crate::faults::selector::NodeSelector;
 use crate::faults::shape::PartitionKind;
@@ -51,7 +52,12 @@ pub(super) async fn new_primary(cluster: &Cluster, before: &BTreeSet<Claim>) -> 
 
 /// Fills in the nodes or links of a fault. They are empty if no node matches.
 pub(super) async fn resolve(cluster: &Cluster, step: &Step, fault: Fault) -> Fault {
+    let isolated = step.among.as_ref().and_then(|place| place.isolated);
     match fault {
+        Fault::Partition { kind, grudge: None } if let Some(selector) = isolated => {
+            let selected = select(cluster, step, selector).await;
+            Fault::Partition { kind, grudge: Some(cut_off(&selected, cluster.names())) }
+        }
         Fault::Partition { kind, grudge: None } => {
             let partition = partition_around(
                 &select(cluster, step, NodeSelector::Primaries).await,

@@ -24,7 +24,8 @@ use crate::faults::{Trigger, simulated};
 /// The pause before a skipped injection is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How much longer a step waits for a job, because a worker may still be starting or reconnecting after a fault.
-const WORKER_START: Duration = Duration::from_secs(10);
+/// A step whose length the user gave waits as long for any trigger, since that length may be short.
+const LONGER_WAIT: Duration = Duration::from_secs(10);
 
 impl FaultRunner {
     /// Performs a step, with the load held back if it asks for that.
@@ -105,7 +106,7 @@ impl FaultRunner {
                 }
             };
             let awaits_job = matches!(trigger, Trigger::Job(_));
-            let limit = if awaits_job { end + WORKER_START } else { end };
+            let limit = if awaits_job || step.full_length { end + LONGER_WAIT } else { end };
             let seen = tokio::select! {
                 biased;
                 seen = tokio::time::timeout_at(limit, triggered) => seen.is_ok(),
@@ -156,7 +157,9 @@ impl FaultRunner {
             let name = if acts_at_once { "seen_after_ms" } else { CONFIRMED_AFTER };
             evidence.insert(name.to_owned(), json!(self.recorder.now().saturating_sub(began) / 1_000_000));
         }
-        if step.after.is_none() {
+        if step.full_length {
+            end = Instant::now() + Duration::from_millis(step.for_ms);
+        } else if step.after.is_none() {
             // A slow injection must not use up the time in which clients are exposed to the fault.
             end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 2));
         }

@@ -107,9 +107,12 @@ fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) 
             let hold = rng.random_range(interval * 2 / 5..=interval * 6 / 5).max(1);
             // Shorten the last fault of a run instead of dropping it.
             let hold = hold.min(limit.saturating_sub(at));
-            if hold < interval / 5 || steps.len() >= MAX_STEPS {
+            let length = request.settings.length_ms;
+            let fits = length.map_or(hold >= interval / 5, |length| at + length <= limit);
+            if !fits || steps.len() >= MAX_STEPS {
                 break;
             }
+            let hold = length.unwrap_or(hold);
             // Servers reach some failpoints rarely, so use each once before repeating any.
             if points.is_empty() {
                 points.clone_from(&failpoints);
@@ -141,7 +144,12 @@ fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) 
 }
 
 fn step_of(request: &Request, at_ms: u64, for_ms: u64, fault: Fault) -> Step {
-    Step { among: request.place.clone(), ..Step::new(0, at_ms, for_ms, fault) }
+    Step {
+        among: request.place.clone(),
+        full_length: request.settings.length_ms.is_some(),
+        share: request.settings.share,
+        ..Step::new(0, at_ms, for_ms, fault)
+    }
 }
 
 /// Groups the standard specs into tracks, each with its random stream: one per class and one for all patterns.
@@ -227,7 +235,7 @@ fn draw_named_track(
     let limit = options.time_limit.as_millis() as u64;
     let interval = (options.interval.as_millis() as u64).max(10);
     if let Some((spec, request)) = specs.iter().find(|(spec, _)| spec.placement == Placement::Throughout) {
-        return steps.push(step_of(request, 0, limit, spec.draw(nodes, rng)));
+        return steps.push(step_of(request, 0, spec.for_ms.unwrap_or(limit), spec.draw(nodes, rng)));
     }
     if specs.iter().all(|(spec, _)| spec.placement == Placement::WithIsolation) {
         let isolations = steps.iter().filter(|step| {

@@ -11,6 +11,8 @@ use super::{FORMAT, MAX_FILE_MIB, MAX_STEPS, Schedule, Step, numbers};
 use crate::faults::class::FaultClass;
 use crate::faults::fault::Fault;
 use crate::faults::kinds::membership::Change;
+use crate::faults::kinds::network::LATE;
+use crate::faults::kinds::variety::Unit;
 use crate::faults::selector::NodeSelector;
 use crate::faults::shape::PartitionKind;
 
@@ -136,7 +138,13 @@ impl Schedule {
             if !ids.insert(id) {
                 return bad("duplicate id; give each step a unique id".to_owned());
             }
+            if step.share.is_some_and(|share| !Unit::Share.allows(share) || step.fault.kind() != LATE) {
+                return bad("`share` needs `network:late`, and a number above 0 and at most 1".to_owned());
+            }
+            let isolated = step.among.as_ref().and_then(|place| place.isolated);
             match &step.fault {
+                Fault::Partition { grudge: None, .. }
+                    if isolated.is_some_and(NodeSelector::is_resolved_at_injection) => {}
                 Fault::Partition { grudge: Some(partition), .. } => partition
                     .validate(nodes)
                     .map_err(|source| ScheduleError::Grudge { path: path(), id, source })?,

@@ -44,7 +44,7 @@ impl FaultError {
 }
 
 /// Looks up a selector, or returns the error that lists them.
-pub(super) fn parse_selector(name: &str) -> Result<NodeSelector, FaultError> {
+pub(crate) fn parse_selector(name: &str) -> Result<NodeSelector, FaultError> {
     let known: Vec<&str> = NodeSelector::ALL.iter().map(|aim| aim.name()).chain([CLIENTS]).collect();
     NodeSelector::named(name).ok_or_else(|| FaultError::unknown("node selector", name, &known))
 }

@@ -82,7 +82,9 @@ impl NamedSpec {
         let fault = match (FaultClass::named(class), aim) {
             (Some(FaultClass::Pause), Some(CLIENTS)) => Fault::PauseClient(client()),
             (Some(FaultClass::Kill), Some(CLIENTS)) => Fault::KillClient(client()),
-            (_, Some(CLIENTS)) => return Err(bad("only `pause` and `kill` can select `clients`")),
+            (_, Some(CLIENTS)) => {
+                return Err(bad("only `pause` and `kill`, `partition` and `network` can select `clients`"));
+            }
             (Some(FaultClass::Command), _) => Fault::Command(named()?),
             (Some(FaultClass::Drill), _) => Fault::Drill(named()?),
             (Some(class), _) if let Some(aimed) = class.aimed() => {
@@ -164,7 +166,7 @@ impl NamedSpec {
     }
 }
 
-fn duration(entry: &str, amount: &str) -> Result<u64, FaultError> {
+pub(crate) fn duration(entry: &str, amount: &str) -> Result<u64, FaultError> {
     let ms = Unit::Time.parse(amount).filter(|ms| *ms >= 1.0 && Unit::Time.allows(*ms));
     ms.map(|ms| ms as u64).ok_or_else(|| FaultError::Amount {
         given: entry.to_owned(),

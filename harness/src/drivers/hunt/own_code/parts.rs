@@ -45,7 +45,7 @@ impl Part {
 
     fn step(&self, fault: Fault) -> Step {
         let name = Some(self.name.clone()).filter(|name| !name.is_empty());
-        Step { among: Some(Place { name, nodes: self.nodes.clone() }), ..Step::new(0, 0, 1, fault) }
+        Step { among: Some(Place::new(name, self.nodes.clone())), ..Step::new(0, 0, 1, fault) }
     }
 
     /// Returns the nodes whose loss its callers notice.

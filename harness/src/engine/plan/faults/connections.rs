@@ -12,6 +12,9 @@ const BETWEEN_SERVERS: &str = "it cuts links between servers, and with --endpoin
     can be cut; use partition:unreachable, partition:no-clients, partition:one-client, \
     network:cut@primaries or a `command` fault";
 
+const NEEDS_SWITCH: &str = "between two places it needs local nodes; use `partition` or `network:delay`, or with \
+    --compose, aim `reset` or `late` at one call with the trigger `before:call`";
+
 /// Returns whether the proxy injects this fault. It then needs only one server.
 pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
     cluster.backend().has_proxy()
@@ -70,8 +73,15 @@ pub(super) fn validate_spec(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> Resu
 
 /// Rejects the steps that need the proxy if there is none, and those that it cannot inject if there is.
 pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
-    for fault in schedule.faults().filter(|fault| fault.is_standard()) {
+    for step in schedule.steps.iter().filter(|step| step.fault.is_standard()) {
+        let fault = &step.fault;
+        let needs_switch =
+            step.is_between_places() && fault.acts_on_connections() && !step.acts_on_one_call();
         let problem = match cluster.backend().has_proxy() {
+            true if step.is_between_places() => Some(BETWEEN_SERVERS.to_owned()),
+            false if needs_switch && !cluster.backend().has_local_processes() => {
+                Some(NEEDS_SWITCH.to_owned())
+            }
             true => problem_on_endpoints(fault, cluster),
             false => problem_elsewhere(fault, cluster),
         };

@@ -5,9 +5,10 @@ use targets::internal::Role;
 
 use super::{ClusterInfo, PlanError};
 use crate::faults::kinds::client::CLIENTS;
+use crate::faults::kinds::network::on_endpoints;
 use crate::faults::place::{Place, PlacedEntry, Request};
-use crate::faults::spec::{FaultError, NamedSpec};
-use crate::faults::{Fault, FaultClass, FaultSpec, NodeSelector};
+use crate::faults::spec::{FaultError, NamedSpec, parse_selector};
+use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector};
 
 /// The roles and nodes of a run, as places for faults.
 pub(super) struct Places<'a> {
@@ -69,45 +70,122 @@ impl<'a> Places<'a> {
         if placed.fault == FaultClass::Partition.name() {
             return self.partition(entry, placed);
         }
-        let nodes = self.named(placed.name)?;
         let mut spec = parse(&placed.without_place())?;
+        let names = Vec::from_iter(placed.name.split('+'));
+        if let FaultSpec::OnNodes(spec) = &spec
+            && spec.class == FaultClass::Network
+            && (names.len() > 1 || names == [CLIENTS])
+        {
+            return self.network_between(entry, placed, spec.clone());
+        }
+        if names.contains(&CLIENTS) {
+            return refuse(entry, "write the fault on `clients` as an entry of its own");
+        }
+        let mut nodes = Vec::new();
+        for name in &names {
+            let mut further = self.named(name)?;
+            further.retain(|node| !nodes.contains(node));
+            nodes.extend(further);
+        }
+        let usual = if names.len() > 1 { NodeSelector::All } else { NodeSelector::One };
         match &mut spec {
-            FaultSpec::OnNodes(spec) => spec.aim = spec.aim.or(Some(NodeSelector::One)),
+            FaultSpec::OnNodes(spec) => spec.aim = spec.aim.or(Some(usual)),
             FaultSpec::Named(NamedSpec { fault: Fault::Command(command), .. }) => {
-                command.aim = command.aim.or(Some(NodeSelector::One));
+                command.aim = command.aim.or(Some(usual));
+            }
+            FaultSpec::Named(named)
+                if named.fault.selector() == Some(NodeSelector::One) && placed.selector.is_none() =>
+            {
+                named.fault.select(usual);
             }
             _ => {}
         }
-        Ok(Request { place: Some(Place { name: Some(placed.name.to_owned()), nodes }), ..spec.into() })
+        Ok(Request { place: Some(place(placed, nodes)), ..spec.into() })
+    }
+
+    /// Returns the two ends of `a+b`. The clients are one name.
+    fn sides(&self, entry: &str, placed: &PlacedEntry<'_>) -> Result<[Vec<String>; 2], PlanError> {
+        let side = |name: &str| if name == CLIENTS { Ok(vec![CLIENTS.to_owned()]) } else { self.named(name) };
+        let names = Vec::from_iter(placed.name.split('+'));
+        let has_selector =
+            placed.selector.is_some() || names.iter().any(|name| NodeSelector::named(name).is_some());
+        if let ([one, other], false) = (names.as_slice(), has_selector) {
+            let one = side(one)?;
+            let other = side(other)?;
+            if !one.iter().any(|node| other.contains(node)) {
+                return Ok([one, other]);
+            }
+        }
+        refuse(entry, "name two different roles or nodes, without a selector")
+    }
+
+    /// Narrows a `network` fault to the links between two places, or to the connections of the clients.
+    fn network_between(
+        &self,
+        entry: &str,
+        placed: &PlacedEntry<'_>,
+        mut spec: NodeFaultSpec,
+    ) -> Result<Request, PlanError> {
+        if spec.files.is_some() {
+            return refuse(entry, "name the ends either in the parentheses or after the `@`");
+        }
+        let mut nodes = self.cluster.nodes.to_vec();
+        match Vec::from_iter(placed.name.split('+'))[..] {
+            [CLIENTS] => {}
+            [CLIENTS, name] | [name, CLIENTS] => match NodeSelector::named(name) {
+                Some(selector) => spec.aim = Some(selector),
+                None => nodes = self.named(name)?,
+            },
+            _ => {
+                let sides = self.sides(entry, placed)?;
+                let nodes = sides.concat();
+                // Their order gives a held link its direction.
+                spec.files = Some(nodes.join("+"));
+                let [side, _] = sides;
+                let place = Some(Place { side, ..place(placed, nodes) });
+                return Ok(Request { place, ..FaultSpec::OnNodes(spec).into() });
+            }
+        }
+        if spec.kind.as_deref().is_some_and(|kind| !on_endpoints().any(|known| known == kind)) {
+            let known = Vec::from_iter(on_endpoints()).join(", ");
+            return refuse(entry, &format!("the connections of clients can get only: {known}"));
+        }
+        spec.files = Some(Vec::from_iter((0..self.cluster.clients).map(network::client_name)).join("+"));
+        Ok(Request { place: Some(place(placed, nodes)), ..FaultSpec::OnNodes(spec).into() })
     }
 
     /// Parses `partition@a`, which cuts `a` off from all other nodes, or `partition@a+b`, which separates the two.
     fn partition(&self, entry: &str, placed: &PlacedEntry<'_>) -> Result<Request, PlanError> {
-        let bad = |reason: &str| Err(PlanError::Bad(format!("--faults {entry}: {reason}")));
-        let name = Some(placed.name.to_owned());
-        if let Some((one, other)) = placed.name.split_once('+') {
-            let (one, other) = (self.named(one)?, self.named(other)?);
-            if placed.selector.is_some() || one.iter().any(|node| other.contains(node)) {
-                return bad("name two different roles or nodes, without a selector");
-            }
-            let partition = Partition::between(&borrowed(&one), &borrowed(&other));
-            let place = Some(Place { name, nodes: [one, other].concat() });
-            return Ok(Request { place, ..FaultSpec::Custom(partition).into() });
-        }
-        let nodes = self.named(placed.name)?;
-        let selector = placed.selector.map_or(Some(NodeSelector::One), NodeSelector::named);
-        let Some(selector) = selector.filter(|selector| !selector.is_resolved_at_injection()) else {
-            return bad(
-                "use `one`, `minority`, `majority` or `all` after the dot, or partition:primaries@ROLE",
-            );
+        let all = self.cluster.nodes;
+        let exactly = |partition, nodes| {
+            Ok(Request { place: Some(place(placed, nodes)), ..FaultSpec::Custom(partition).into() })
         };
-        if nodes.len() == self.cluster.nodes.len() && (nodes.len() == 1 || selector == NodeSelector::All) {
-            return bad("there is no other node to cut it off from");
+        if placed.name.contains('+') {
+            let [one, other] = self.sides(entry, placed)?;
+            let partition = Partition::between(&borrowed(&one), &borrowed(&other));
+            return exactly(partition, one.into_iter().chain(other).filter(|end| end != CLIENTS).collect());
         }
+        let (nodes, selector) = match NodeSelector::named(placed.name) {
+            Some(NodeSelector::All) if all.len() > 1 && self.spared.is_empty() => {
+                return exactly(Partition::isolate(all, all), all.to_vec());
+            }
+            Some(selector) => (all.to_vec(), selector),
+            None => {
+                (self.named(placed.name)?, placed.selector.map_or(Ok(NodeSelector::One), parse_selector)?)
+            }
+        };
+        if nodes.len() == all.len() && (nodes.len() == 1 || selector == NodeSelector::All) {
+            return refuse(entry, "there is no other node to cut it off from");
+        }
+        let elects = |node: &String| self.role_of(node).is_none_or(|role| role.elects_primary);
+        if selector.depends_on_primaries() && !(self.cluster.has_primaries() && nodes.iter().any(elects)) {
+            return refuse(entry, "these nodes elect no primary; use `one` or `minority`");
+        }
+        let at_injection = Some(selector).filter(|selector| selector.is_resolved_at_injection());
         Ok(Request {
-            spec: FaultSpec::AnyPartition,
-            place: Some(Place { name, nodes }),
+            place: Some(Place { isolated: at_injection, ..place(placed, nodes) }),
             isolated: Some(selector),
+            ..FaultSpec::AnyPartition.into()
         })
     }
 
@@ -126,6 +204,7 @@ impl<'a> Places<'a> {
         let class = match &request.spec {
             // The user has named its links.
             FaultSpec::Custom(_) => return Ok(()),
+            _ if request.place.as_ref().is_some_and(|place| !place.side.is_empty()) => return Ok(()),
             FaultSpec::Named(named)
                 if matches!(named.fault, Fault::PauseClient(_) | Fault::KillClient(_)) =>
             {
@@ -156,9 +235,7 @@ impl<'a> Places<'a> {
         }
         match &mut request.place {
             Some(place) => place.nodes = nodes,
-            None if nodes.len() < self.cluster.nodes.len() => {
-                request.place = Some(Place { name: None, nodes })
-            }
+            None if nodes.len() < self.cluster.nodes.len() => request.place = Some(Place::new(None, nodes)),
             None => {}
         }
         Ok(())
@@ -217,6 +294,14 @@ fn is_reserved(name: &str) -> bool {
     NodeSelector::named(name).is_some()
         || name == CLIENTS
         || network::client_number(&format!("{name}-1")).is_some()
+}
+
+fn place(placed: &PlacedEntry<'_>, nodes: Vec<String>) -> Place {
+    Place::new(Some(placed.name.to_owned()), nodes)
+}
+
+fn refuse<T>(entry: &str, reason: &str) -> Result<T, PlanError> {
+    Err(FaultError::Amount { given: entry.to_owned(), reason: reason.to_owned() }.into())
 }
 
 fn borrowed(names: &[String]) -> Vec<&str> {

@@ -3,11 +3,13 @@
 use super::places::Places;
 use super::{ClusterInfo, PlanError, connections, processes};
 use crate::engine::flags::RunArgs;
-use crate::faults::FaultSpec;
+use crate::faults::entry::{Entry, Settings};
+use crate::faults::kinds::network::LATE;
 use crate::faults::kinds::rolling::Roll;
 use crate::faults::place::{PlacedEntry, Request};
 use crate::faults::profile::{Profile, standard_specs};
-use crate::faults::spec::NamedSpec;
+use crate::faults::spec::{FaultError, NamedSpec};
+use crate::faults::{FaultClass, FaultSpec};
 
 pub(super) struct FaultRequest {
     pub(super) requests: Vec<Request>,
@@ -107,9 +109,30 @@ fn listed(list: &str, cluster: &ClusterInfo<'_>, places: &Places<'_>) -> Result<
             None => entry.parse().map_err(|error| processes::explain(error, entry, &processes)),
         }
     };
-    let request = |entry: &str| match PlacedEntry::parse(entry) {
-        Some(placed) => places.request(entry, &placed, parse),
-        None => parse(entry).map(Request::from),
+    let request = |entry: &str| {
+        let Entry { fault, settings } = Entry::parse(entry)?;
+        let request = match PlacedEntry::parse(&fault) {
+            Some(placed) => places.request(entry, &placed, parse)?,
+            None => parse(&fault)?.into(),
+        };
+        Ok(with_settings(entry, request, settings)?)
     };
     entries.into_iter().map(request).collect()
+}
+
+fn with_settings(entry: &str, mut request: Request, mut settings: Settings) -> Result<Request, FaultError> {
+    let bad = |reason: &str| Err(FaultError::Amount { given: entry.to_owned(), reason: reason.to_owned() });
+    if settings.share.is_some() && request.spec.narrowed() != Some((FaultClass::Network, LATE.to_owned())) {
+        return bad(
+            "only `network:late` takes `/share`; other faults have it after `=`, as in `network:reset=10%`",
+        );
+    }
+    if let FaultSpec::Named(named) = &mut request.spec {
+        if named.for_ms.and(settings.length_ms).is_some() {
+            return bad("it has two lengths; remove one");
+        }
+        named.for_ms = named.for_ms.or(settings.length_ms);
+        settings.length_ms = named.for_ms;
+    }
+    Ok(Request { settings, ..request })
 }

@@ -24,7 +24,7 @@ pub(super) fn one_of_each(mut schedule: Schedule) -> Schedule {
         step.awaits_recovery = true;
         step.delay_ms = 0;
         step.at_ms = at_ms;
-        if step.fault.brings_down() || step.acts_on_one_call() {
+        if !step.full_length && (step.fault.brings_down() || step.acts_on_one_call()) {
             step.for_ms = DOWN;
         }
         at_ms += step.for_ms + 1;

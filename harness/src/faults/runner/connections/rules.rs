@@ -14,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use targets::proxy::{Action, Direction, Link, Message, Rule};
 
 use crate::faults::kinds::network::{CUT, HALF_OPEN, LATE, RESET};
+use crate::faults::schedule::Step;
 
 /// How long `reorder` holds a message, so that those of other connections overtake it.
 const REORDER_MS: RangeInclusive<u64> = 2..=50;
@@ -60,6 +61,9 @@ pub(super) struct Degradation {
     /// The selected servers. An empty set stands for all, as it does for `clients`.
     servers: BTreeSet<usize>,
     clients: BTreeSet<u32>,
+    /// Whether it is only for the connections between nodes.
+    spares_clients: bool,
+    late_share: Option<f64>,
     state: Mutex<State>,
 }
 
@@ -82,21 +86,26 @@ impl State {
 }
 
 impl Degradation {
-    pub(super) fn new(
-        variety: &str,
-        conditions: Conditions,
-        ends: &[String],
-        names: &[String],
-        seed: u64,
-    ) -> Self {
+    pub(super) fn new(step: &Step, conditions: Conditions, ends: &[String], names: &[String]) -> Self {
         let mut servers: BTreeSet<usize> = (0..names.len()).filter(|at| ends.contains(&names[*at])).collect();
         if servers.len() == names.len() {
             servers.clear();
         }
         let clients = ends.iter().filter_map(|name| client_number(name)).collect();
-        let state =
-            State { rng: ChaCha8Rng::seed_from_u64(seed), is_first: true, busy_until: BTreeMap::new() };
-        Degradation { variety: variety.to_owned(), conditions, servers, clients, state: Mutex::new(state) }
+        let state = State {
+            rng: ChaCha8Rng::seed_from_u64(step.seed()),
+            is_first: true,
+            busy_until: BTreeMap::new(),
+        };
+        Degradation {
+            variety: step.fault.kind(),
+            conditions,
+            servers,
+            clients,
+            spares_clients: step.is_between_places(),
+            late_share: step.share,
+            state: Mutex::new(state),
+        }
     }
 
     /// Returns the same fault for these links of the switch. One that names clients affects only those.
@@ -107,6 +116,7 @@ impl Degradation {
             CUT => (ConnectionEffect::Cut, 1.0),
             RESET => (ConnectionEffect::Reset, self.loss()),
             HALF_OPEN => (ConnectionEffect::HalfOpen, self.loss()),
+            LATE if let Some(share) = self.late_share => (ConnectionEffect::ManyLate(delay), share),
             LATE => (ConnectionEffect::Late(delay), self.conditions.reorder),
             _ => return None,
         };
@@ -121,10 +131,12 @@ impl Degradation {
         self.conditions.loss.map_or(0.0, |loss| loss.share)
     }
 
-    /// Holds one request at a time. Otherwise every client would soon wait, and none would overtake.
+    /// Without a share, holds one request at a time. Otherwise every client would soon wait, and none would overtake.
     fn make_late(&self, message: Message, state: &mut State) -> Action {
-        let is_candidate = message.direction == Direction::Request && message.others_delayed == 0;
-        match (is_candidate && state.picks(self.conditions.reorder), self.conditions.delay) {
+        let has_room = message.others_delayed == 0 || self.late_share.is_some();
+        let is_candidate = message.direction == Direction::Request && has_room;
+        let share = self.late_share.unwrap_or(self.conditions.reorder);
+        match (is_candidate && state.picks(share), self.conditions.delay) {
             (false, _) => Action::Pass,
             (true, Some(delay)) => Action::Delay(delay.draw(&mut state.rng)),
             (true, None) => Action::DelayPastClose(state.duration(PAST_CLOSE_MS)),
@@ -149,7 +161,8 @@ impl Degradation {
 
 impl Rule for Degradation {
     fn applies_to(&self, link: Link) -> bool {
-        (self.servers.is_empty() || link.server.is_some_and(|server| self.servers.contains(&server)))
+        !self.spares_clients
+            && (self.servers.is_empty() || link.server.is_some_and(|server| self.servers.contains(&server)))
             && (self.clients.is_empty() || self.clients.contains(&link.client))
     }
 
