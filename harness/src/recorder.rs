@@ -78,6 +78,8 @@ struct State {
     pending: Vec<u8>,
     /// The events, if they go to no file.
     kept: Option<Vec<Event>>,
+    /// Copies of the nemesis events, while they are asked for.
+    copied: Option<Vec<Event>>,
     /// The hash of the client events of a simulation.
     digest: Digest,
     tally: Tally,
@@ -148,6 +150,11 @@ impl Recorder {
         self.shared.lock().kept.replace(Vec::new()).unwrap_or_default()
     }
 
+    /// Returns the nemesis events since the previous call. The first call returns none.
+    pub(crate) fn take_nemesis_events(&self) -> Vec<Event> {
+        self.shared.lock().copied.replace(Vec::new()).unwrap_or_default()
+    }
+
     /// Returns the history so far, or `None` if it cannot be read back. Blocks until it is in the file.
     pub(crate) fn history(&self) -> Option<History> {
         let length = {
@@ -208,6 +215,9 @@ impl Recorder {
         if let Some(kept) = &mut state.kept {
             kept.push(event.clone());
             return event;
+        }
+        if let Some(copied) = state.copied.as_mut().filter(|_| event.process.is_nemesis()) {
+            copied.push(event.clone());
         }
         state.tally.add(&event);
         let index = state.next_index;

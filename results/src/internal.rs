@@ -28,6 +28,7 @@ pub use crate::judgement::rules::gaps::harmless_gap;
 pub use crate::judgement::rules::lost_node::before_loss;
 pub use crate::judgement::rules::progress::locks::lease;
 pub use crate::judgement::rules::unfinished::unless_temporary;
+pub use crate::judgement::rules::user_tests::failed_tests;
 pub use crate::judgement::service_level::ServiceLevel;
 pub use crate::judgement::tested::{Operations, Purpose, Tested};
 pub use crate::judgement::weight::{FollowUp, Weight};
@@ -61,6 +62,7 @@ pub use crate::record::store::time::stamp;
 pub use crate::record::stored_plan::{
     ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, StoredRole, TimeoutScope,
 };
+pub use crate::record::user_tests::{NO_WORKLOAD, TestEvent, TestFailure};
 pub use crate::text::colors::without_colors;
 pub use crate::text::stable::stable;
 pub use crate::text::stack_trace::{has_trace, last_with_traces};

@@ -6,6 +6,7 @@ pub use crate::adapter::own_requests::{Destination, OwnRequests};
 pub use crate::adapter::service::{RestartPolicy, Role, Servers, Service, StartStep};
 pub use crate::built_in::{built_in_target, built_in_targets, is_routed};
 pub use crate::client_program::broken_rule::BrokenRule;
+pub use crate::client_program::entrance::{Entrance, EntranceError};
 pub use crate::client_program::kept::WITNESS;
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
 pub use crate::types::masking::{secret_in, secret_in_setting, spellings};
@@ -20,7 +21,8 @@ pub mod attached {
     pub use crate::file::ComposeFields;
     pub use crate::file::attached::SampleRequests;
     pub use crate::file::attached::{
-        Attached, Deployment, NamedService, SuggestedRun, attach, suggested_runs, target_for,
+        Attached, BARE_PROJECT, Deployment, NamedService, SuggestedRun, attach, bare_project, suggested_runs,
+        target_for,
     };
     pub use crate::io::route::{Routed, Router, install as install_router};
 

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use machines::exit::Exit;
 
 use super::{
-    agent, bench, check, clean, confirm, convert, doctor, explain, explore, hunt, list, maelstrom, manual,
-    merge, new, node, report, run, serve, shrink, suite, trial,
+    agent, bench, check, clean, confirm, convert, doctor, drive, explain, explore, hunt, list, maelstrom,
+    manual, merge, new, node, report, run, serve, shrink, suite, trial,
 };
 use crate::commands::cli::{self, Command};
 
@@ -50,6 +50,7 @@ pub fn main() -> ExitCode {
         Command::Doctor(args) => doctor::doctor(&args).into(),
         Command::Clean(args) => clean::command(&args).into(),
         Command::Manual(args) => manual::manual(&args).into(),
+        Command::Drive(args) => drive::command(&args).into(),
         Command::Node(args) => node::node(args).into(),
         Command::Agent(args) => agent::agent(&args).into(),
         Command::Sidecar(args) => machines::agent::sidecar::run(&args).into(),

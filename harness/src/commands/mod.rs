@@ -12,6 +12,7 @@ pub mod confirm;
 pub mod convert;
 mod dispatch;
 pub mod doctor;
+mod drive;
 pub mod explain;
 pub mod explore;
 mod hunt;

@@ -138,6 +138,7 @@ impl Deployed {
             services: source.services(),
             named: &flags.service,
             is_shared: source.is_shared(),
+            is_for_tests: args.is_driven,
             place: &selection.place(),
             seed,
         };

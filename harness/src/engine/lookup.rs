@@ -101,6 +101,9 @@ pub fn workload_by_name(name: &str) -> Result<Box<dyn Workload>, PlanError> {
     if name == checkers::internal::scenarios::NAME {
         return Ok(Box::<workloads::internal::scenarios::Scenarios>::default());
     }
+    if name == results::internal::NO_WORKLOAD {
+        return Ok(Box::new(super::no_workload::NoWorkload));
+    }
     let known: Vec<&str> = workloads::all().iter().map(|entry| entry.name).collect();
     let entry = workloads::by_name(name).ok_or_else(|| PlanError::unknown("workload", name, &known))?;
     Ok((entry.build)())

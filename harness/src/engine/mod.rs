@@ -11,6 +11,7 @@
 //! | `doctor` | probes what this machine can do |
 //! | `workload_file` | workloads from files, and their generator and checker programs |
 //! | `deployment`, `compose_overview`, `chart_overview` | the Compose project, containers or pods of a run; the commands for a Compose file or a chart |
+//! | `test_link`, `no_workload` | the protocol by which the user's own tests drive a run, and its default workload |
 //! | `backend` | selects and prepares a backend; the simulated one |
 //! | `run` | the phases of a run: deployment, load, recovery, final reads |
 //! | `check` | runs the checkers, finds the other failures, and computes the verdict |
@@ -29,10 +30,12 @@ pub(crate) mod inputs;
 pub(crate) mod lookup;
 pub mod memory;
 pub(crate) mod metrics;
+mod no_workload;
 pub(crate) mod patience;
 pub(crate) mod perform;
 pub(crate) mod plan;
 pub(crate) mod result_files;
 pub(crate) mod run;
 pub(crate) mod secrets;
+pub(crate) mod test_link;
 pub(crate) mod workload_file;

@@ -5,6 +5,7 @@ mod backend;
 mod backoff;
 mod client;
 pub(crate) mod consent;
+pub(crate) mod driven;
 pub(crate) mod endpoints;
 mod faults;
 mod host_names;
@@ -35,7 +36,7 @@ use targets::target::Contact;
 use workloads::{Capability, Workload, WorkloadOptions};
 
 use super::deployment::Deployed;
-use super::lookup::{PlanError, log_rules, target_by_name};
+use super::lookup::{PlanError, log_rules};
 use crate::engine::backend::Backend;
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
@@ -140,6 +141,9 @@ pub(crate) struct Plan {
     pub(crate) takes_turns: bool,
     /// The number of clients that are partitioned along with their home nodes.
     pub(crate) partitioned_clients: u32,
+    sequences: faults::Sequences,
+    /// Set if the user's own tests drive the run.
+    pub(crate) driven: Option<Arc<driven::Driven>>,
 }
 
 impl Plan {
@@ -167,9 +171,10 @@ impl Plan {
         drawn_seed: u64,
         servers: Servers,
     ) -> Result<Self, PlanError> {
-        let target = target_by_name(&typed_args.target)?;
+        let target = driven::target(typed_args)?;
         let (mut args, limits_of_options) = with_opt_file(typed_args, target.as_ref())?;
-        let scenarios = scenarios::chosen(&args, target.as_ref());
+        let has_workload = !args.is_driven || args.workload.is_some();
+        let scenarios = scenarios::chosen(&args, target.as_ref()).filter(|_| has_workload);
         if scenarios.is_some() {
             scenarios::apply_defaults(&mut args);
         }
@@ -178,7 +183,7 @@ impl Plan {
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
         let redelivers_within = target.about().redelivers_within;
-        let custom = Custom::of_run(args, target.as_ref())?;
+        let custom = if has_workload { Custom::of_run(args, target.as_ref())? } else { None };
         let deployed = Deployed::of(args, target.as_ref(), seed)?;
         let target = match &deployed {
             Some(deployed) => Arc::clone(&deployed.target),
@@ -189,6 +194,7 @@ impl Plan {
         let has_programs = client.is_some() || target.about().has_client_program;
         let mut workload = match custom {
             Some(custom) => Chosen::Custom(Box::new(custom)),
+            None if !has_workload => Chosen::BuiltIn(Box::new(super::no_workload::NoWorkload)),
             None if let Some(scenarios) = scenarios.clone() => Chosen::BuiltIn(Box::new(scenarios)),
             None => Chosen::built_in(args, target.as_ref(), client.is_some())?,
         };
@@ -197,6 +203,7 @@ impl Plan {
                 return bad("--nodes 0: a cluster needs at least one node; 3 or 5 are typical".to_owned());
             }
             (Some(nodes), _) => nodes,
+            (None, 0) if args.is_driven => driven::default_nodes(args, target.as_ref()),
             (None, 0) => default_nodes(target.as_ref()),
             (None, _) if servers == Servers::AssumeMany => network::address::MAX_NODES,
             (None, named) => named,
@@ -274,6 +281,7 @@ impl Plan {
             has_jobs: workload.requires().contains(&Capability::Jobs),
             has_locks: workload.operations().iter().any(|operation| operation.name() == "acquire"),
             has_scenarios: scenarios.is_some(),
+            is_running: false,
             fault_files: &args.fault_file,
             schedule: args.replayed.as_ref(),
             seed,
@@ -351,6 +359,8 @@ impl Plan {
                 && capabilities.is_attached()
                 && args.max_faults.is_none_or(|most| most == 1),
             partitioned_clients,
+            sequences,
+            driven: None,
         })
     }
 

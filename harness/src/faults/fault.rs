@@ -379,6 +379,10 @@ impl Fault {
         names_clients || ON_CONNECTIONS.contains(&kind.as_str())
     }
 
+    pub(crate) fn has_delay(&self) -> bool {
+        matches!(self, Fault::Network { conditions, .. } if conditions.delay.is_some())
+    }
+
     pub(crate) fn is_upgrade(&self) -> bool {
         matches!(self, Fault::Rolling(RollingFault { kind: Roll::Upgrade, .. }))
     }

@@ -10,7 +10,7 @@
 //! | [`class`], [`kinds`] | fault classes, their parameters and their varieties |
 //! | [`selector`] | which nodes a fault affects |
 //! | [`shape`] | the shapes of partitions |
-//! | [`spec`] | the syntax of `--faults` |
+//! | [`spec`], `entry` | the syntax of `--faults` |
 //! | [`profile`] | predefined sets of faults |
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
 //! | `trigger` | the events that a step can wait for |

@@ -25,7 +25,7 @@ pub(crate) struct Place {
     /// If a `network` fault affects only the links between two places, the nodes of the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) side: Vec<String>,
-    /// Those of the nodes that a partition cuts off from all others, if they are known only at injection.
+    /// Those of the nodes that a partition cuts off from all others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) isolated: Option<NodeSelector>,
 }
@@ -102,14 +102,12 @@ pub(crate) struct Request {
     pub(crate) spec: FaultSpec,
     /// `None` stands for all nodes.
     pub(crate) place: Option<Place>,
-    /// For `partition@ROLE`, which nodes of the role are cut off from all other nodes.
-    pub(crate) isolated: Option<NodeSelector>,
     pub(crate) settings: Settings,
 }
 
 impl From<FaultSpec> for Request {
     fn from(spec: FaultSpec) -> Self {
-        Request { spec, place: None, isolated: None, settings: Settings::default() }
+        Request { spec, place: None, settings: Settings::default() }
     }
 }
 
@@ -117,6 +115,11 @@ impl Request {
     /// Returns those of `all` nodes that the fault selects from.
     pub(crate) fn nodes<'a>(&'a self, all: &'a [String]) -> &'a [String] {
         self.place.as_ref().map_or(all, |place| &place.nodes)
+    }
+
+    /// For `partition@ROLE`, returns which nodes of the role are cut off from all other nodes.
+    pub(crate) fn isolated(&self) -> Option<NodeSelector> {
+        self.place.as_ref()?.isolated
     }
 
     pub(crate) fn place_name(&self) -> Option<&str> {
@@ -147,7 +150,7 @@ impl Request {
         rng: &mut ChaCha8Rng,
     ) -> Fault {
         let nodes = self.nodes(all);
-        let Some(selector) = self.isolated else {
+        let Some(selector) = self.isolated() else {
             return self.spec.draw(nodes, clients, failpoints, rng);
         };
         let grudge = selector.draw(nodes, rng).map(|selected| cut_off(&selected, all));

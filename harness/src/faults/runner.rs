@@ -10,6 +10,7 @@
 //! | `turns` | one fault at a time on containers that have other users |
 //! | `load` | what the load and the nemesis report to each other |
 //! | `step` | injects, holds and heals the fault of one step |
+//! | `on_demand`, `watchers` | the steps of the user's own tests |
 //! | `selection` | resolves node selectors at injection |
 //! | `triggers` | waits for elections, restarts, log lines and traffic |
 //! | `file_points` | stops servers at a file operation |
@@ -57,6 +58,7 @@ mod load;
 mod membership;
 mod named_processes;
 mod node_faults;
+mod on_demand;
 mod outcome;
 mod pacer;
 mod partitions;
@@ -71,6 +73,7 @@ mod step;
 mod triggers;
 mod turns;
 mod uptime;
+mod watchers;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -118,6 +121,7 @@ pub(crate) use load::{Delays, LoadStatus};
 use membership::Members;
 use named_processes::NamedProcesses;
 use node_faults::NodeFaults;
+pub(crate) use on_demand::Demanded;
 use outcome::{Healing, Injection, failure};
 pub(crate) use pacer::{MAX_EXTENSION, Pacing};
 use partitions::Partitions;
@@ -126,6 +130,7 @@ use processes::Processes;
 use restarts::Restarts;
 use rolling::Upgrades;
 use turns::Turns;
+pub(crate) use watchers::{Problem, StepState};
 
 /// The time before a rolling partition cuts off a new primary. It is long enough to replicate inherited
 /// entries but few new ones, which is the scenario in figure 8 of the Raft paper.
@@ -163,6 +168,8 @@ pub struct FaultRunner {
     clients: Clients,
     upgrades: Upgrades,
     turns: Option<Turns>,
+    watchers: watchers::Watchers,
+    outside_client: Option<u32>,
     expected_crashes: Arc<ExpectedCrashes>,
     /// The labels of the active faults by step id, for the status line.
     active_faults: Mutex<BTreeMap<u64, String>>,
@@ -219,6 +226,8 @@ impl FaultRunner {
             named_processes: NamedProcesses::new(Arc::clone(&cluster), Arc::clone(&processes)),
             upgrades: Upgrades::default(),
             turns: None,
+            watchers: Default::default(),
+            outside_client: None,
             processes,
             cluster,
             recorder,
@@ -467,7 +476,9 @@ impl FaultRunner {
                     Some((_, first)) => {
                         let partition = self.partitions.with_clients(kind, first);
                         match &self.connections {
-                            Some(connections) => connections.cut(step, &partition, stop).await,
+                            Some(connections) => {
+                                connections.cut(step, &partition, stop, &self.watchers).await
+                            }
                             None => self.partitions.begin(id, partition).await,
                         }
                     }
@@ -475,7 +486,7 @@ impl FaultRunner {
                 }
             }
             Mechanism::Links(conditions) => match self.connections_for(fault) {
-                Some(connections) => connections.degrade(step, nodes, conditions, stop).await,
+                Some(connections) => connections.degrade(step, nodes, conditions, stop, &self.watchers).await,
                 None => self.link_faults.begin(step, nodes, self.cluster.names(), conditions).await,
             },
             Mechanism::Stop(mut task) => {

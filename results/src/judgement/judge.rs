@@ -15,7 +15,7 @@ use super::rules::progress::Service;
 use super::rules::{
     assertions, availability, broken_rules, corrupt_answers, crashes, early_end, fault_effect, final_reads,
     incomplete, interference, invariants, late_data, limits, log_errors, old_data, recovery, replicas,
-    timeouts, unfinished, unobserved_sync, unsettled,
+    timeouts, unfinished, unobserved_sync, unsettled, user_tests,
 };
 use crate::record::check_results::{CheckerResult, CheckerResults, HARNESS, SERVICE};
 use crate::record::coverage::Coverage;
@@ -27,6 +27,7 @@ use crate::record::run_results::RunResults;
 use crate::record::server_reports::ServerReports;
 use crate::record::stats::Stats;
 use crate::record::stored_plan::StoredPlan;
+use crate::record::user_tests::NO_WORKLOAD;
 
 /// The name of the result that says what a run failed to test.
 const RUN: &str = "run";
@@ -79,6 +80,8 @@ pub fn judge(record: Record<'_>, mut checked: CheckerResults) -> RunResults {
     // Last, because a violation of safety matters more than the outage around it.
     checked.0.extend(limits::check(operations, log, &plan, &exits).map(entry(limits::NAME)));
 
+    checked.0.splice(0..0, user_tests::check(log).map(entry(user_tests::NAME)));
+
     let mut error = record.error;
     if let Some(failure) = early_end::failure_result(log).filter(|_| record.is_run) {
         error = RunError::Failed(failure.reason.clone());
@@ -128,6 +131,9 @@ fn withdraw_unproven(record: &Record<'_>, checked: &mut CheckerResults) {
 fn untested(record: &Record<'_>, plan: &StoredPlan, coverage: &mut Coverage) -> Vec<(String, CheckerResult)> {
     let Record { history, log, .. } = *record;
     let incomplete = incomplete::check(log, (!record.plan.is_null()).then_some(plan));
+    if plan.workload == NO_WORKLOAD && coverage.operations.total() == 0 {
+        return vec![entry(RUN)(incomplete.unwrap_or_else(user_tests::without_workload))];
+    }
     let is_complete = incomplete.is_none();
     let mut found = Vec::from_iter(incomplete.map(entry(RUN)));
     if let Some(service) = Service::of(history, log, record.requirements, &record.plan) {

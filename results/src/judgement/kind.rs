@@ -106,4 +106,6 @@ pub enum Gap {
     Undecided,
     /// A signal ended the run.
     Interrupted,
+    /// The user's own tests drove the run, and it had no operations to check.
+    NoWorkload,
 }

@@ -50,6 +50,17 @@ impl Class {
     }
 }
 
+/// Returns a number of faults in words, such as `2 kills` or `1 loss of data`.
+pub(crate) fn count_of(class: &str, count: u64) -> String {
+    let noun = Class::named(class).map(|class| class.noun.trim_start_matches("a "));
+    match noun.map(|noun| noun.split_at(noun.find(" of ").unwrap_or(noun.len()))) {
+        Some((head, rest)) if count == 1 => format!("1 {head}{rest}"),
+        Some((head, rest)) if head.ends_with(['s', 'h']) => format!("{count} {head}es{rest}"),
+        Some((head, rest)) => format!("{count} {head}s{rest}"),
+        None => crate::text::words::counted(count, &format!("{class} fault")),
+    }
+}
+
 impl Effect {
     /// Returns the effect of the class with this name.
     pub fn of(class: &str) -> Self {

@@ -62,7 +62,13 @@ impl RunResults {
 
     /// Returns the command that repeats the run.
     pub fn rerun(&self) -> Option<&str> {
-        self.plan_text("rerun")
+        self.plan_text("rerun").filter(|command| !command.is_empty())
+    }
+
+    /// Returns `false` for a run that has only the requests of the user's own tests.
+    pub(crate) fn has_workload(&self) -> bool {
+        self.plan_text("workload") != Some(super::user_tests::NO_WORKLOAD)
+            || self.stats.operations.all.count > 0
     }
 
     /// Returns a title such as `raft-kv · register`, or the name of the checked file.

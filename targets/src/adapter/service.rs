@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::Adapter;
-use crate::types::{NodeAddress, TargetOptions};
+use crate::types::{Access, NodeAddress, TargetOptions};
 
 /// A group of nodes that run the same thing.
 #[derive(Clone, Debug, Default)]
@@ -71,6 +71,10 @@ pub trait Service: Send + Sync {
     fn serving_nodes(&self) -> &[String] {
         self.roles().first().map_or(&[], |role| &role.nodes)
     }
+
+    /// Returns the addresses of a role's nodes, in their order, and its login.
+    fn access_to_role(&self, role: &Role, cluster: &[NodeAddress], options: &TargetOptions)
+    -> Option<Access>;
 
     /// Returns the steps of the first start. Each begins when the previous one is complete.
     ///

@@ -9,6 +9,7 @@ mod attach;
 pub(crate) mod broken_rule;
 mod completion;
 mod conversation;
+pub(crate) mod entrance;
 mod greeting;
 mod handle;
 pub mod helpers;

@@ -354,6 +354,8 @@ impl ClientDefinition {
             kind: self.endpoint_kind(),
             user: field("user")?,
             password: field("password")?,
+            protocol: self.driver().map(|driver| driver.name),
+            database_name: field("database")?.or(field("vhost")?),
             ..Access::default()
         })
     }

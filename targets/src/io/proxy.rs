@@ -35,6 +35,8 @@ use crate::io::transport::{self, Transport};
 pub use crate::types::Announcements;
 use connection::{ClientEnd, Connection};
 use listener::Listeners;
+#[doc(hidden)]
+pub use listener::OutsideClient;
 pub use listener::expose;
 use rule::ActiveRule;
 pub use rule::{Action, Direction, Effects, Link, Message, Rule};
@@ -119,6 +121,16 @@ impl Proxy {
     #[must_use]
     pub fn with_listeners(self, resolve: impl Fn(&str) -> String + Send + Sync + 'static) -> Self {
         Proxy { listeners: Some(Listeners::new(Box::new(resolve))), ..self }
+    }
+
+    /// Opens the listeners of this client outside the sandbox.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_outside_client(mut self, client: Option<Arc<OutsideClient>>) -> Self {
+        if let Some(listeners) = &mut self.listeners {
+            listeners.outside = client;
+        }
+        self
     }
 
     /// Runs `future` so that its connections pass through the proxy as those of `client`.
@@ -213,6 +225,10 @@ impl Proxy {
         state.connections.retain(|connection| connection.strong_count() > 0);
         state.connections.push(Arc::downgrade(&connection));
         Ok(ClientEnd::start(connection))
+    }
+
+    fn is_cut_off(&self, client: u32, address: &str) -> bool {
+        self.blocks_handshake(Link { client, server: self.server_at(address) })
     }
 
     /// TCP needs both directions to connect.

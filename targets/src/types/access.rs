@@ -27,6 +27,10 @@ pub struct Access {
     pub(crate) prefix: String,
     /// The addresses of all roles, if the system has roles.
     pub(crate) roles: Option<serde_json::Value>,
+    /// The name of the built-in protocol that the servers speak, if that is known.
+    pub(crate) protocol: Option<&'static str>,
+    /// The database or virtual host of that protocol.
+    pub(crate) database_name: Option<String>,
 }
 
 #[derive(Clone, Serialize)]
@@ -56,6 +60,23 @@ pub enum Announcements {
 }
 
 impl Access {
+    /// Returns a URL in the form that the usual libraries of the protocol take. An unknown protocol is taken for HTTP.
+    pub(crate) fn usual_url(&self, address: &str) -> String {
+        let (scheme, usual_database) = match self.protocol {
+            Some("postgres") => ("postgresql", self.user.as_deref()),
+            Some("rabbitmq") => ("amqp", None),
+            Some(name @ ("mysql" | "mongodb" | "nats")) => (name, None),
+            _ => return self.url(address).unwrap_or_else(|| format!("http://{address}")),
+        };
+        let part = |before: &str, value: Option<&str>| {
+            value.filter(|value| !value.is_empty()).map(|value| format!("{before}{}", url_encode(value)))
+        };
+        let password = part(":", self.password.as_deref()).unwrap_or_default();
+        let login = part("", self.user.as_deref()).map(|user| format!("{user}{password}@"));
+        let path = part("/", self.database_name.as_deref().or(usual_database));
+        format!("{scheme}://{}{address}{}", login.unwrap_or_default(), path.unwrap_or_default())
+    }
+
     /// Returns whether the proxy can read the addresses that these servers announce.
     pub fn announcements(&self) -> Announcements {
         if self.kind == Some(Kind::Redis) && self.tls.is_none() {

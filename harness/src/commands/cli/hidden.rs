@@ -125,3 +125,14 @@ pub enum Bench {
     #[command(hide = true)]
     Disk,
 }
+
+/// Start a system for a test library, and take its requests on standard input
+#[derive(Debug, Args)]
+#[command(after_help = "See docs/reference/test-protocol.md.")]
+pub(crate) struct DriveArgs {
+    #[command(flatten)]
+    pub(crate) run: crate::engine::flags::RunArgs,
+    /// Keep the run and its report even if nothing has failed
+    #[arg(long, help_heading = "Output")]
+    pub(crate) keep: bool,
+}

@@ -33,6 +33,7 @@ use machines::agent::sidecar_args::SidecarArgs;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::drivers::flags::{MergeArgs, SuiteArgs};
 use crate::engine::flags::RunArgs;
+pub(crate) use hidden::DriveArgs;
 pub use hidden::{AgentArgs, AgentCommand, AgentStartArgs, Bench, BenchArgs, NodeArgs, Server};
 pub(crate) use histories::CheckArgs;
 pub use histories::{ConvertArgs, OutputFormat};
@@ -57,7 +58,7 @@ pub use stored_runs::{ExplainArgs, ReportArgs};
     max_term_width = 100,
     after_help = "Examples:
   stormglass run raft-kv
-  stormglass run raft-kv --bug raft.leader-reads-locally -f partition:primaries
+  stormglass run raft-kv --bug raft.leader-reads-locally -f partition@primaries
   stormglass check runs/latest
   stormglass help suite
 
@@ -92,6 +93,8 @@ pub(crate) enum Command {
     Doctor(DoctorArgs),
     Clean(CleanArgs),
     Manual(ManualArgs),
+    #[command(hide = true)]
+    Drive(Box<DriveArgs>),
     #[command(hide = true)]
     Node(NodeArgs),
     #[command(hide = true)]

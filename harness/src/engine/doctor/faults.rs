@@ -155,6 +155,20 @@ pub(crate) fn unavailable_reason(
     kind: Option<&str>,
     backend: BackendKind,
 ) -> Option<String> {
+    first_lack(class, kind, backend, lack_of_machine)
+}
+
+/// Like [`unavailable_reason`], without the probes of this machine, which need a process with one thread.
+pub(crate) fn lack_of_backend(class: FaultClass, kind: Option<&str>, backend: BackendKind) -> Option<String> {
+    first_lack(class, kind, backend, |_, _| None)
+}
+
+fn first_lack(
+    class: FaultClass,
+    kind: Option<&str>,
+    backend: BackendKind,
+    probe: fn(FaultClass, BackendKind) -> Option<String>,
+) -> Option<String> {
     let capabilities = backend.capabilities();
     if capabilities.has_virtual_time() {
         return simulated::unavailable_reason(class, kind).map(str::to_owned);
@@ -191,7 +205,7 @@ pub(crate) fn unavailable_reason(
     {
         return Some("it needs the local backend".to_owned());
     }
-    lack_of_machine(class, backend)
+    probe(class, backend)
 }
 
 /// Returns what this machine lacks for a class that the backend has, with the remedy.

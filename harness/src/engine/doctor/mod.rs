@@ -25,7 +25,9 @@ use serde::Serialize;
 pub(crate) use apparmor::apparmor_advice;
 pub(crate) use container::missing_container_flags;
 pub use faults::{Backend, FaultFinding, faults, faults_on_host, render_faults};
-pub(crate) use faults::{kinds_on_endpoints, lack_of_machine, never_available, unavailable_reason};
+pub(crate) use faults::{
+    kinds_on_endpoints, lack_of_backend, lack_of_machine, never_available, unavailable_reason,
+};
 pub use table::render;
 
 /// The result of probing one capability.

@@ -196,6 +196,9 @@ pub(crate) struct RunArgs {
     /// Takes the place of a file for `--schedule`.
     #[arg(skip)]
     pub(crate) replayed: Option<Schedule>,
+    /// Whether the user's own tests inject the faults and end the run.
+    #[arg(skip)]
+    pub(crate) is_driven: bool,
 
     /// Time allowed for the system to recover after all faults are healed
     #[arg(long, default_value = "20s", value_parser = duration, value_name = "TIME", help_heading = "Checking")]

@@ -72,7 +72,11 @@ pub(crate) fn perform_stored(
         seed: plan.seed,
         began: SystemTime::now(),
     };
-    let dir = RunDir::create(&plan.out, name)?;
+    let dir = RunDir::create_unlinked(&plan.out, name)?;
+    // The run of a test is kept only if it fails.
+    if plan.driven.is_none() {
+        dir.link_as_latest()?;
+    }
     let _log = start_log(&dir, role)?;
     let key_remover = KeyRemover::start(plan, &backend, &dir)
         .map_err(|error| format!("cannot prepare the removal of the run's keys: {error}"))?;
@@ -87,6 +91,9 @@ pub(crate) fn perform_stored(
     let _stop = StopWatcher::start(dir.path(), &interrupt, &progress)?;
     if role != Role::PartOfSearch {
         interrupt.listen(progress.deferred_println(INTERRUPTED))?;
+    }
+    if let Some(driven) = &plan.driven {
+        driven.link.listen(&interrupt)?;
     }
     announce(plan, &progress);
 
@@ -217,6 +224,11 @@ impl Storage for Directory<'_> {
             }
             let seconds = recorder.now() as f64 / 1e9;
             self.progress.println(&format!("simulated {seconds:.1} s; trace {}", summary.trace));
+        }
+        if let Some(driven) = plan.driven.as_ref().filter(|driven| driven.has_workload()) {
+            // As in any run, `valid` then needs operations under these faults.
+            record.faults = driven.link.notes().classes.iter().map(|class| (*class).to_owned()).collect();
+            self.dir.write_plan(&record.to_json())?;
         }
         if let Some(&outcome) = plan.keeping.outcome.get() {
             record.kept_cluster = Some(outcome.to_owned());

@@ -118,6 +118,8 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) has_jobs: bool,
     pub(super) has_locks: bool,
     pub(super) has_scenarios: bool,
+    /// Whether the nodes run already, so that this machine can no longer be probed.
+    pub(super) is_running: bool,
     pub(super) fault_files: &'a [PathBuf],
     /// Takes the place of a file for `--schedule`.
     pub(super) schedule: Option<&'a Schedule>,
@@ -165,7 +167,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
     } else {
         planned.impossible.extend(planned.definitions.unobservable(&planned.schedule));
     }
-    if !cluster.sequences.is_empty() && !planned.schedule.faults().any(Fault::is_upgrade) {
+    if !cluster.sequences.is_empty() && !args.is_driven && !planned.schedule.faults().any(Fault::is_upgrade) {
         return Err(PlanError::Bad(
             "--opt binary=OLD,NEW: no fault upgrades the servers; add `rolling:upgrade` to the faults"
                 .to_owned(),
@@ -281,6 +283,11 @@ fn drawn(
     if protects_others {
         containers::require_names(args)?;
         requests.iter_mut().for_each(containers::spare_the_majority);
+    }
+    if cluster.is_running {
+        // A test must do the same each time.
+        let is_on_nodes = |request: &&mut Request| !connections::is_for_clients(&request.spec, cluster);
+        requests.iter_mut().filter(is_on_nodes).for_each(containers::spare_the_majority);
     }
     for request in &mut requests {
         let nodes = request.nodes(nodes).to_vec();
@@ -466,7 +473,7 @@ fn name_of(request: &Request) -> String {
 
 /// Returns the number of nodes that [`FaultSpec::min_nodes`] is about. The links of a node may lead to any other.
 fn selectable(request: &Request, nodes: &[String]) -> usize {
-    let affects_links = request.isolated.is_some() || request.spec.classes() == [FaultClass::Network];
+    let affects_links = request.isolated().is_some() || request.spec.classes() == [FaultClass::Network];
     if affects_links { nodes.len() } else { request.nodes(nodes).len() }
 }
 
@@ -526,6 +533,7 @@ fn unavailable_reason(class: FaultClass, kind: Option<&str>, cluster: &ClusterIn
     };
     match target_limitation {
         Some(limitation) => Some(format!("{} {limitation}", target.name())),
+        None if cluster.is_running => doctor::lack_of_backend(class, kind, cluster.backend_kind),
         None => doctor::unavailable_reason(class, kind, cluster.backend_kind),
     }
 }

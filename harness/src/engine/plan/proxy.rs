@@ -34,7 +34,9 @@ impl Plan {
         let proxy = self.uses_proxy.then(|| Proxy::new(self.endpoints.clone()))?;
         let target = Arc::clone(&self.target);
         Some(match self.needs_listeners() {
-            true => proxy.with_listeners(move |address| target.existing_servers().resolve_announced(address)),
+            true => proxy
+                .with_listeners(move |address| target.existing_servers().resolve_announced(address))
+                .with_outside_client(self.outside_client()),
             false => proxy,
         })
     }
@@ -43,7 +45,7 @@ impl Plan {
         CallLinks {
             nodes: self.nodes.clone(),
             roles: self.target.roles().to_vec(),
-            clients: self.concurrency,
+            clients: self.all_clients(),
             spared: self.fault_definitions.spared.clone(),
             sees_roles: self.backend.kind().capabilities().sees_calls_between_roles(),
         }
@@ -52,32 +54,41 @@ impl Plan {
     /// Returns the proxy in front of servers that the run starts, if a step needs the clients' connections.
     pub(crate) fn proxy_for(&self, cluster: &[NodeAddress], links: &dyn Links) -> Option<Proxy> {
         let acts_on_all = |step: &Step| step.fault.acts_on_connections() && !step.acts_on_one_call();
-        let is_needed =
-            self.schedule.steps.iter().any(acts_on_all) || self.call_links().watches_clients(&self.schedule);
+        let is_needed = self.schedule.steps.iter().any(acts_on_all)
+            || self.call_links().watches_clients(&self.schedule)
+            || self.driven.is_some();
         if self.uses_proxy || !is_needed {
             return None;
         }
         let mut hosts = BTreeSet::new();
-        for thread in 0..self.concurrency {
-            for (index, node) in links.nodes_for(thread, cluster).into_iter().enumerate() {
+        for thread in 0..self.all_clients() {
+            // Servers announce their own addresses, whichever a client has for them.
+            let of_client = links.nodes_for(thread, cluster);
+            for (index, node) in of_client.iter().enumerate().chain(cluster.iter().enumerate()) {
                 hosts.extend(
                     [node.name.to_string(), node.peer.to_string(), node.client.to_string()]
                         .map(|it| (it, index)),
                 );
             }
         }
-        Some(Proxy::of_hosts(hosts.into_iter().collect()).with_listeners(str::to_owned))
+        Some(
+            Proxy::of_hosts(hosts.into_iter().collect())
+                .with_listeners(str::to_owned)
+                .with_outside_client(self.outside_client()),
+        )
     }
 
     /// Listeners cost a second connection and hide the servers' names, so programs get them only for faults.
     fn needs_listeners(&self) -> bool {
         let has_faults = self.schedule.faults().any(Fault::is_standard) || self.schedule.watches_calls();
-        self.uses_proxy && self.client.is_some() && has_faults
+        self.uses_proxy && (self.client.is_some() && has_faults || self.driven.is_some())
     }
 
     /// Returns a warning if a client program can learn addresses that lead past the proxy.
     pub(crate) fn proxy_warning(&self, cluster: &[NodeAddress]) -> Option<&'static str> {
-        let access = self.needs_listeners().then(|| self.target.access(cluster, &self.options))?.ok()?;
+        let access = (self.needs_listeners() && self.client.is_some())
+            .then(|| self.target.access(cluster, &self.options))?
+            .ok()?;
         (access.announcements() == Announcements::Opaque).then_some(
             "the proxy cannot rewrite addresses that etcd announces, or Redis over TLS; partitions and network \
              faults reach the client program only at the addresses of its handshake",

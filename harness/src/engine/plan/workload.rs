@@ -44,6 +44,13 @@ impl Chosen {
     ) -> Result<Self, PlanError> {
         let offered = target.about().workloads;
         let name = args.workload.as_deref().or(offered.first().copied()).unwrap_or_default();
+        if offered.is_empty() && !target.roles().is_empty() && !has_client {
+            return Err(PlanError::Bad(
+                "`client` is missing; a workload needs a target file with a [client] table, which names the role \
+                 or service that serves clients"
+                    .to_owned(),
+            ));
+        }
         if name == checkers::internal::scenarios::NAME {
             return Err(PlanError::Bad(
                 "this target has no scenarios; add a [scenario.NAME] table to its file".to_owned(),

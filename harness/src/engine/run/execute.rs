@@ -3,6 +3,7 @@
 mod before_load;
 mod clients;
 mod crashes;
+mod for_tests;
 mod settling;
 mod start;
 
@@ -49,7 +50,7 @@ use super::shared::SharedServers;
 use super::witness::Witness;
 use super::{monitor, parts, proxied, support};
 use crate::engine::patience::{Controls, Patience};
-use crate::engine::plan::Plan;
+use crate::engine::plan::{Plan, driven};
 use crate::engine::workload_file::Generators;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::{LoadStatus, MAX_EXTENSION, record_event};
@@ -96,9 +97,10 @@ pub(crate) fn execute(
     let programs = program::registry(plan, recorder, jobs.as_deref());
     let runner = runner.with_programs(Arc::clone(&programs)).taking_turns(plan.takes_turns);
     let runner = runner.with_parts(parts::of(plan, &patience, recorder));
+    let runner = runner.with_outside_client(plan.driven.as_ref().map(|driven| driven.client));
     let runner = Arc::new(runner.with_partitioned_clients(plan.partitioned_clients));
     let proxy = links.proxy().or(own_proxy.as_ref());
-    if plan.schedule.watches_calls() || plan.scenarios.is_some() {
+    if plan.schedule.watches_calls() || plan.scenarios.is_some() || plan.driven.is_some() {
         fault_runtime.block_on(runner.watch_calls(
             plan.call_links(),
             proxy.map(Arc::as_ref),
@@ -300,6 +302,9 @@ impl Phases<'_> {
         if !self.runner.restarts.is_empty() {
             background.spawn_on(Arc::clone(self.runner).supervise(), fault_runtime);
         }
+        if self.plan.driven.as_ref().is_some_and(|driven| !driven.has_workload()) {
+            return Box::pin(self.serve_only_tests(fault_runtime)).await;
+        }
 
         tokio::select! {
             biased;
@@ -378,31 +383,21 @@ impl Phases<'_> {
             generator = Box::new(blocking.insert(SharedLoad::new(generator)).clone());
         }
         let mut generator = WithHolders::new(generator);
-        // Scenarios keep the rate themselves.
-        if self.plan.rate > 0.0 && self.scenarios.is_none() {
-            let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
-            self.load_under_faults(&mut load, at_rate, blocking.clone(), fault_runtime).await?;
-        } else {
-            self.load_under_faults(&mut load, &mut generator, blocking.clone(), fault_runtime).await?;
-        }
+        let loading = async {
+            // Scenarios keep the rate themselves.
+            if self.plan.rate > 0.0 && self.scenarios.is_none() {
+                let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
+                self.load_under_faults(&mut load, at_rate, blocking.clone(), fault_runtime).await
+            } else {
+                self.load_under_faults(&mut load, &mut generator, blocking.clone(), fault_runtime).await
+            }
+        };
+        Box::pin(self.load_beside(self.session(&settled, fault_runtime), loading)).await?;
         for warning in workload.idle_settings() {
             self.progress.warn(self.recorder, &warning);
         }
 
-        self.phase(phase::HEAL);
-        let runner = Arc::clone(self.runner);
-        let unhealed = fault_runtime.spawn(async move { runner.heal_all().await }).await?;
-        if self.shared.is_some() && self.interrupt.is_raised() {
-            // The operator needs the roles in which the drills have left the servers.
-            self.servers.refresh().await;
-        }
-        for error in &unhealed.servers {
-            self.progress.println(&format!("healing: {}", visible(error)));
-        }
-        if !unhealed.ours.is_empty() {
-            // The system must not be blamed for a fault that the harness failed to heal.
-            return Err(ExecuteError::Unhealed(unhealed.ours.join("; ")));
-        }
+        let unhealed = self.heal(fault_runtime).await?;
         if self.interrupt.is_raised() {
             return Ok(());
         }
@@ -516,7 +511,8 @@ impl Phases<'_> {
         let (stop, stopped) = watch::channel(false);
         let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
-        let end = began + self.plan.time_limit.as_nanos() as u64;
+        let limit = self.plan.driven.as_ref().map_or(self.plan.time_limit, |_| driven::LONGEST);
+        let end = began + limit.as_nanos() as u64;
         let parts = Arc::clone(&self.runner.parts);
         let generator = HeldBack::new(generator, self.plan, &parts, end);
         let mut generator = UnderFaults::new(generator, status, end, self.plan, parts, self.patience);
@@ -535,6 +531,24 @@ impl Phases<'_> {
         notes.iter().for_each(|note| self.progress.println(note));
         pacing::record(self.recorder, delays, generator.extension(), &notes);
         Ok(loaded?)
+    }
+
+    async fn heal(&self, fault_runtime: &tokio::runtime::Handle) -> Result<runner::Unhealed, ExecuteError> {
+        self.phase(phase::HEAL);
+        let runner = Arc::clone(self.runner);
+        let unhealed = fault_runtime.spawn(async move { runner.heal_all().await }).await?;
+        if self.shared.is_some() && self.interrupt.is_raised() {
+            // The operator needs the roles in which the drills have left the servers.
+            self.servers.refresh().await;
+        }
+        for error in &unhealed.servers {
+            self.progress.println(&format!("healing: {}", visible(error)));
+        }
+        if !unhealed.ours.is_empty() {
+            // The system must not be blamed for a fault that the harness failed to heal.
+            return Err(ExecuteError::Unhealed(unhealed.ours.join("; ")));
+        }
+        Ok(unhealed)
     }
 
     fn rate(&self) -> Rate {

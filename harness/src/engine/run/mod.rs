@@ -12,6 +12,7 @@
 //! | `first_delivery` | waits until a service has delivered an element before the load |
 //! | `deploy` | reports how the cluster started |
 //! | `pacing` | reports progress to the nemesis and ends the load |
+//! | `driven` | answers the requests of the user's own tests, in place of a schedule |
 //! | `backlog` | holds the load back for workers |
 //! | `parts` | says which parts must work again after each fault |
 //! | `witness` | notices a library object that stays broken |
@@ -39,6 +40,7 @@ pub(crate) mod broken_rules;
 pub(crate) mod context;
 pub mod cpu_usage;
 mod deploy;
+mod driven;
 pub mod execute;
 mod failure;
 mod final_reads;

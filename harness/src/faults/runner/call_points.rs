@@ -1,5 +1,6 @@
 //! Holds a network call, so that a fault strikes exactly there.
 
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ pub(crate) const NETWORK_CALLS: &str = "network-calls.json";
 const RECONNECT: &str = "reconnect";
 /// Only the fault waits for this. The call is held at once.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_NAMED_CALLS: usize = 10;
 
 #[derive(Default)]
 pub(super) struct CallPoints {
@@ -99,12 +101,16 @@ impl FaultRunner {
         if point.prelude == Prelude::Restart {
             self.restart_caller(step, &mut trap).await?;
         }
-        let caught = self.await_call(step, &trap, stop).await.ok_or_else(|| {
-            Injection::Skipped(format!(
-                "the trigger `{point}` did not occur on {}; {NETWORK_CALLS} lists the calls",
-                links.describe(&trap.links)
-            ))
-        })?;
+        if self.watchers.has(step.id) {
+            self.order(Order::TakeTrace).await;
+        }
+        let Some(caught) = self.await_call(step, &trap, stop).await else {
+            return Err(Injection::Skipped(format!(
+                "the trigger `{point}` did not occur on {}; {}",
+                links.describe(&trap.links),
+                self.other_calls(step, &trap).await
+            )));
+        };
         aim(step, &caught.ends, links);
         if point.name.is_empty() {
             self.name_point(step.id, point, &caught);
@@ -116,12 +122,27 @@ impl FaultRunner {
         Ok(caught)
     }
 
+    /// Says which calls were made instead. A caller who waits for the step cannot read the file yet.
+    async fn other_calls(&self, step: &Step, trap: &Trap) -> String {
+        if !self.watchers.has(step.id) {
+            return format!("{NETWORK_CALLS} lists the calls");
+        }
+        let trace = self.order(Order::TakeTrace).await.trace;
+        let on_links = trace.iter().filter(|caught| trap.links.contains(&caught.ends));
+        let names = BTreeSet::from_iter(on_links.map(|caught| format!("`{}`", caught.call)));
+        match Vec::from_iter(names.into_iter().take(MAX_NAMED_CALLS)).join(", ") {
+            none if none.is_empty() => "no call was made".to_owned(),
+            names => format!("the calls were {names}"),
+        }
+    }
+
     async fn await_call(&self, step: &Step, trap: &Trap, stop: &watch::Receiver<bool>) -> Option<Caught> {
         let within = step.within_ms.map_or(Duration::MAX, Duration::from_millis);
         let began = self.recorder.now();
         let since = Instant::now();
         let caught = loop {
             let caught = self.order(Order::Arm(step.id, trap.clone())).await.caught;
+            self.watchers.note_armed(step.id);
             if caught.is_some() || since.elapsed() >= within || *stop.borrow() {
                 break caught;
             }

@@ -19,7 +19,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::outcome::{Healing, Injection};
-use crate::faults::schedule::Step;
+use super::watchers::Watchers;
+use crate::faults::{Fault, Step};
 use rules::{Cut, Degradation};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -50,8 +51,9 @@ impl ConnectionFaults {
         step: &Step,
         partition: &Partition,
         stop: &watch::Receiver<bool>,
+        watchers: &Watchers,
     ) -> Injection {
-        self.begin(step, Arc::new(Cut::new(partition, &self.names)), stop).await
+        self.begin(step, Arc::new(Cut::new(partition, &self.names)), stop, watchers).await
     }
 
     /// `ends` names the selected servers and clients.
@@ -61,6 +63,7 @@ impl ConnectionFaults {
         ends: &[String],
         conditions: Conditions,
         stop: &watch::Receiver<bool>,
+        watchers: &Watchers,
     ) -> Injection {
         let rule = Degradation::new(step, conditions, ends, &self.names);
         if let Some(fault) = rule.in_switch(self.links_between_roles(step, ends), step.seed())
@@ -68,7 +71,28 @@ impl ConnectionFaults {
         {
             self.between_roles.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id);
         }
-        self.begin(step, Arc::new(rule), stop).await
+        self.begin(step, Arc::new(rule), stop, watchers).await
+    }
+
+    /// Applies a fault on the links of `nodes` to the connections of one client too, as far as the proxy can.
+    pub(super) fn extend_to(&self, client: u32, step: &Step, mut nodes: Vec<String>) {
+        let rule: Arc<dyn Rule> = if let Fault::Network { conditions, .. } = &step.fault {
+            nodes.push(client_name(client));
+            Arc::new(Degradation::new(step, *conditions, &nodes, &self.names))
+        } else {
+            let servers = Vec::from_iter(nodes.iter().map(String::as_str));
+            Arc::new(Cut::new(&Partition::between(&[&client_name(client)], &servers), &self.names))
+        };
+        self.proxy.inject(step.id, rule);
+    }
+
+    /// Ends what [`Self::extend_to`] has begun, and adds its effect to the evidence.
+    pub(super) async fn end_extension(&self, id: u64, healing: &mut Healing) {
+        let counts = self.proxy.heal(id).await.counts;
+        if let Some(evidence) = healing.evidence.as_object_mut().filter(|_| !counts.is_empty()) {
+            evidence.remove(results::nemesis::NO_EFFECT);
+            evidence.insert("on_connections_of_test".to_owned(), json!(counts));
+        }
     }
 
     /// Returns the links between different roles that have one of `ends` on either side, or those between the step's places.
@@ -90,11 +114,18 @@ impl ConnectionFaults {
         LinkCheck { holds: true, evidence: self.evidence(&self.proxy.effects(id), &ConnectionCounts::new()) }
     }
 
-    async fn begin(&self, step: &Step, rule: Arc<dyn Rule>, stop: &watch::Receiver<bool>) -> Injection {
+    async fn begin(
+        &self,
+        step: &Step,
+        rule: Arc<dyn Rule>,
+        stop: &watch::Receiver<bool>,
+        watchers: &Watchers,
+    ) -> Injection {
         let deadline = Instant::now() + MIN_WAIT.max(Duration::from_millis(step.for_ms / 2));
         self.proxy.inject(step.id, rule);
+        watchers.note_armed(step.id);
         loop {
-            let is_over = *stop.borrow() || Instant::now() >= deadline;
+            let is_over = *stop.borrow() || Instant::now() >= deadline && !watchers.has(step.id);
             // Traffic can arrive until the rule is gone, so only healing gives the final count.
             let (effects, between_roles) = match is_over {
                 true => self.heal(step.id).await,

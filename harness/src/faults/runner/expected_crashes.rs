@@ -141,6 +141,11 @@ impl ExpectedCrashes {
         self.lock().retain(|expected| expected.step != step || expected.node != node);
     }
 
+    /// Lets no earlier fault explain a later crash. A test must not pass for the faults of another.
+    pub(crate) fn forget_faults(&self) {
+        self.lock().retain(|expected| matches!(expected.scope, CrashScope::Policy { .. }));
+    }
+
     /// Forgets all file damage on a node whose data was wiped.
     pub(super) fn wiped(&self, node: &str) {
         self.lock().retain(|expected| !expected.scope.lasts_with_the_files() || expected.node != node);

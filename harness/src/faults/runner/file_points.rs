@@ -65,6 +65,7 @@ impl FaultRunner {
         };
         let found = loop {
             let answers = self.watch_files(&nodes, FileTask::Arm(step.id, point.clone())).await;
+            self.watchers.note_armed(step.id);
             let call =
                 |seen: &Json| Some((seen["node"].as_str()?.to_owned(), seen[CALL].as_str()?.to_owned()));
             let found = answers.evidence.iter().find_map(call);

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::events::{describe, narrow_to_affected, record_event};
 use super::outcome::{Injection, StepEnd};
+use super::watchers::Problem;
 use super::{FaultRunner, disk_evidence, selection, triggers};
 use crate::faults::fault::Fault;
 use crate::faults::mechanism::Mechanism;
@@ -26,6 +27,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How much longer a step waits for a job, because a worker may still be starting or reconnecting after a fault.
 /// A step whose length the user gave waits as long for any trigger, since that length may be short.
 const LONGER_WAIT: Duration = Duration::from_secs(10);
+/// Stands for no limit, in a step that its caller ends.
+const ENDLESS: Duration = Duration::from_secs(365 * 86_400);
 
 impl FaultRunner {
     /// Performs a step, with the load held back if it asks for that.
@@ -157,7 +160,11 @@ impl FaultRunner {
             let name = if acts_at_once { "seen_after_ms" } else { CONFIRMED_AFTER };
             evidence.insert(name.to_owned(), json!(self.recorder.now().saturating_sub(began) / 1_000_000));
         }
-        if step.full_length {
+        // A late call has its own length.
+        let is_open_ended = self.watchers.has(step.id) && !(step.acts_on_one_call() && fault.has_delay());
+        if is_open_ended {
+            end = Instant::now() + ENDLESS;
+        } else if step.full_length {
             end = Instant::now() + Duration::from_millis(step.for_ms);
         } else if step.after.is_none() {
             // A slow injection must not use up the time in which clients are exposed to the fault.
@@ -169,6 +176,7 @@ impl FaultRunner {
         let is_skipped = injection.is_skipped();
         let met_no_traffic = injection == Injection::MetNoTraffic;
         if !is_skipped {
+            self.include_outside_client(&step, &fault);
             let label = format!("{} {}", fault.class(), fault.kind());
             self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id, label);
         }
@@ -189,6 +197,9 @@ impl FaultRunner {
                 end = Instant::now() + Duration::from_millis(step.for_ms);
             }
             self.hold(end, &step, &fault, &mut again).await;
+            if is_open_ended {
+                tokio::time::sleep_until(end).await;
+            }
         };
         tokio::select! {
             biased;
@@ -202,6 +213,12 @@ impl FaultRunner {
             false => self.heal(step.id, &fault).await,
         };
         self.heal_files(&step, &fault, &mut healing).await;
+        if let Some(connections) = self.own_connections.as_ref().filter(|_| self.outside_client.is_some()) {
+            connections.end_extension(step.id, &mut healing).await;
+        }
+        if let Some(error) = &healing.error {
+            self.watchers.note(step.id, |state| state.problem = Some(Problem::NotHealed(error.clone())));
+        }
         if again > 0 {
             healing.evidence["killed_again"] = json!(again);
         }
@@ -210,6 +227,7 @@ impl FaultRunner {
         if healing.evidence[ESCAPED] == true {
             let how = healing.evidence[NO_EFFECT].as_str().unwrap_or_default();
             record_event(&self.recorder, &WarningEvent::new(format!("a partition does not count: {how}")));
+            self.watchers.note(step.id, |state| state.problem = Some(Problem::NoEffect(how.to_owned())));
         }
         let took_effect = is_installed && healing.evidence[NO_EFFECT].is_null();
         let (outcome, evidence) = healing.into_record();
@@ -316,6 +334,13 @@ impl FaultRunner {
         injection: Injection,
         began: Option<u64>,
     ) {
+        let known = match &injection {
+            Injection::Installed(evidence) => Ok(evidence.clone()),
+            Injection::MetNoTraffic => Err(Problem::MetNoTraffic),
+            Injection::Skipped(reason) | Injection::Refused(reason) | Injection::Indeterminate(reason, _) => {
+                Err(Problem::NoEffect(reason.clone()))
+            }
+        };
         let (outcome, evidence) = injection.into_record();
         for warning in disk_evidence::warnings(&evidence) {
             record_event(&self.recorder, &WarningEvent::new(warning));
@@ -329,5 +354,16 @@ impl FaultRunner {
             value[PLACE] = place.into();
         }
         self.note(fault.class().name(), &value, outcome, evidence);
+        self.watchers.note(step.id, |state| {
+            state.nodes = match fault {
+                Fault::Partition { grudge: Some(partition), .. } => partition.smaller_side(),
+                _ => event.nodes.flatten().unwrap_or_default(),
+            };
+            state.nodes.retain(|node| self.cluster.names().contains(node));
+            match known {
+                Ok(evidence) => state.evidence = Some(evidence),
+                Err(problem) => state.problem = Some(problem),
+            }
+        });
     }
 }

@@ -2,11 +2,13 @@
 
 pub mod calls;
 mod connections;
+mod driven;
 pub mod jobs;
 mod locks;
 mod parts;
 mod roles;
 mod scenarios;
+mod spelling;
 mod upgrades;
 
 use serde_json::Value as Json;

@@ -19,6 +19,7 @@ mod scenario;
 mod sentences;
 pub(crate) mod titles;
 mod types;
+mod user_tests;
 mod violation;
 mod waits;
 
@@ -63,6 +64,7 @@ impl Explanation {
         reported::add_others(&record, by_servers.as_ref(), &mut explanation);
         waits::amend(&record, &mut explanation);
         explanation.notes.extend(outcomes::notes(&record, explanation.outcome));
+        user_tests::amend(&record, &mut explanation);
         explanation
     }
 

@@ -5,9 +5,10 @@
 use checkers::History;
 
 use crate::record::coverage::{Coverage, CoverageVerdict, FaultCoverage, ONLY_CLIENTS, OperationCounts};
+use crate::record::fault_classes::count_of;
 use crate::record::nemesis::events::phase;
 use crate::record::nemesis::{Attempt, NemesisLog, Outcome};
-use crate::text::words::{counted, upper_first};
+use crate::text::words::{counted, list, upper_first};
 
 /// The maximum number of reasons per fault class. Further reasons tend to be repetitive.
 const MAX_REASONS: usize = 8;
@@ -171,7 +172,7 @@ fn never_installed(fault: &FaultCoverage) -> String {
 }
 
 fn describe(operations: OperationCounts, faults: &[FaultCoverage]) -> String {
-    format!("{} under {}.", succeeded(operations), installed(faults))
+    format!("{} in a run with {}.", succeeded(operations), installed(faults))
 }
 
 /// Adds that something happened to the servers, so that the run does not read as a calm one.
@@ -193,17 +194,17 @@ pub(crate) fn succeeded(operations: OperationCounts) -> String {
     format!("{} of {} operations succeeded", operations.ok, operations.total())
 }
 
-/// Formats the installed faults, such as `partition 2×, kill 1×`.
+/// Formats the installed faults, such as `2 partitions and 1 kill`.
 pub(crate) fn installed(faults: &[FaultCoverage]) -> String {
     let installed: Vec<String> = faults
         .iter()
         .filter(|fault| fault.installed > 0)
-        .map(|fault| {
-            let name = if fault.cut_only_clients() { "client partition" } else { &fault.class };
-            format!("{name} {}×", fault.installed)
+        .map(|fault| match fault.cut_only_clients() {
+            true => counted(fault.installed, "client partition"),
+            false => count_of(&fault.class, fault.installed),
         })
         .collect();
-    if installed.is_empty() { "no faults".to_owned() } else { installed.join(", ") }
+    if installed.is_empty() { "no faults".to_owned() } else { list(&installed) }
 }
 
 #[cfg(test)]
@@ -246,7 +247,7 @@ mod tests {
                 Thin,
                 "The fault `clock` was requested but its effect was never confirmed.",
             ),
-            (writes(30, 1, 1), &[], Sufficient, "30 of 32 operations succeeded under no faults."),
+            (writes(30, 1, 1), &[], Sufficient, "30 of 32 operations succeeded in a run with no faults."),
         ];
         for (lines, requested, verdict, reason) in cases {
             let coverage = Coverage::of(&history(&lines), &Requirements::of_run(requested.iter().copied()));
@@ -281,7 +282,7 @@ mod tests {
         assert_eq!((kill.installed, kill.skipped, kill.healed), (1, 2, 1));
         assert_eq!(kill.reasons, ["already dead"]);
         assert_eq!(kill.evidence_sample, Some(serde_json::json!({"pid": 7})));
-        assert_eq!(coverage.reason, "30 of 30 operations succeeded under partition 1×, kill 1×.");
+        assert_eq!(coverage.reason, "30 of 30 operations succeeded in a run with 1 partition and 1 kill.");
     }
 
     #[test]
@@ -290,9 +291,9 @@ mod tests {
         let one = r#"{"client-2":["n1","n2"]}"#;
         let mixed = r#"{"client-0":["n2"],"n2":["client-0","n1"]}"#;
         for (grudges, expected) in [
-            ([all, one], "client partition 2×"),
-            ([all, mixed], "partition 2×"),
-            ([all, "null"], "partition 2×"),
+            ([all, one], "2 client partitions"),
+            ([all, mixed], "2 partitions"),
+            ([all, "null"], "2 partitions"),
         ] {
             let start = r#""time":1,"process":"nemesis","type":"info","f":"partition","outcome":"installed""#;
             let lines = grudges

@@ -31,7 +31,7 @@ pub(crate) fn of(results: &RunResults) -> BTreeSet<Gap> {
         return BTreeSet::from([Gap::Interrupted]);
     }
     let mut gaps: BTreeSet<Gap> = results.checkers.0.iter().filter_map(|(_, it)| Gap::attached(it)).collect();
-    if results.coverage.verdict == CoverageVerdict::Thin {
+    if results.coverage.verdict == CoverageVerdict::Thin && results.has_workload() {
         let lacks_fault = results.coverage.faults.iter().any(|it| it.requested && it.installed == 0);
         gaps.insert(if lacks_fault { Gap::FaultWithoutEffect } else { Gap::FewOperations });
     }

@@ -2,7 +2,7 @@
 //!
 //! | rules | decide |
 //! |---|---|
-//! | `replicas`, `availability`, `timeouts`, `limits`, `invariants`, `assertions`, `broken_rules` | violations beside those of the checkers |
+//! | `replicas`, `availability`, `timeouts`, `limits`, `invariants`, `assertions`, `broken_rules`, `user_tests` | violations beside those of the checkers |
 //! | `crashes`, `log_errors`, `corrupt_answers`, `recovery`, `early_end` | the other failures |
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
 //! | `lost_node`, `unfinished`, `late_data`, `interference`, `old_data`, `unobserved_sync` | which violations are not proven |
@@ -38,6 +38,7 @@ pub(crate) mod timeouts;
 pub(crate) mod unfinished;
 pub(crate) mod unobserved_sync;
 pub(crate) mod unsettled;
+pub(crate) mod user_tests;
 
 use std::collections::BTreeSet;
 

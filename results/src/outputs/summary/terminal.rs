@@ -147,7 +147,7 @@ impl FullSummary<'_> {
             (!changed.is_empty()).then(|| format!("not default: {}", changed.join(", "))),
             4,
         );
-        if !self.never_began() {
+        if !self.never_began() && self.results.has_workload() {
             self.write_checks(&mut screen, explanation);
             self.write_service(&mut screen);
         }
@@ -250,11 +250,7 @@ impl FullSummary<'_> {
             let all = self.results.shown_checkers();
             let names: Vec<String> = all
                 .filter(|(name, result)| name != HARNESS && result.verdict == verdict)
-                .map(|(name, result)| match result.algorithm.as_str() {
-                    "counting" | "phases" | "none" => name.clone(),
-                    algorithm if algorithm == name => name.clone(),
-                    algorithm => format!("{name} ({algorithm})"),
-                })
+                .map(|(name, _)| name.clone())
                 .collect();
             (!names.is_empty()).then(|| format!("{icon} {verdict}: {}", names.join(", ")))
         };

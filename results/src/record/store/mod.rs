@@ -62,16 +62,31 @@ impl RunDir {
     /// # Errors
     /// Returns [`StoreError::Io`] if a directory or symlink cannot be created.
     pub fn create(root: &Path, name: RunName<'_>) -> Result<Self, StoreError> {
+        let run = Self::create_unlinked(root, name)?;
+        run.link_as_latest()?;
+        Ok(run)
+    }
+
+    /// Like [`RunDir::create`], but leaves the symlinks as they are, because the run may not be kept.
+    #[doc(hidden)]
+    pub fn create_unlinked(root: &Path, name: RunName<'_>) -> Result<Self, StoreError> {
         let kind = format!("{}-{}", safe_name(name.target), safe_name(name.workload));
         let parent = root.join(&kind);
         fs::create_dir_all(&parent).at("create the directory", &parent)?;
         let stem = format!("{}-{}", time::stamp(name.began), name.seed);
-        let (dir, path) = create_unique_dir(&parent, &stem)?;
+        let (_, path) = create_unique_dir(&parent, &stem)?;
         let nodes = path.join(file::NODES);
         fs::create_dir(&nodes).at("create the directory", &nodes)?;
-        replace_link(&parent.join(file::LATEST), Path::new(&dir))?;
-        replace_link(&root.join(file::LATEST), &Path::new(&kind).join(&dir))?;
         Ok(RunDir { path })
+    }
+
+    /// Points the `latest` symlinks of both parent directories at this run.
+    #[doc(hidden)]
+    pub fn link_as_latest(&self) -> Result<(), StoreError> {
+        for parent in self.path.ancestors().skip(1).take(2) {
+            replace_link(&parent.join(file::LATEST), self.path.strip_prefix(parent).unwrap_or(&self.path))?;
+        }
+        Ok(())
     }
 
     /// Opens an existing run directory. Follows symlinks such as `runs/latest`.

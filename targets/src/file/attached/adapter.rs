@@ -84,6 +84,9 @@ impl Adapter for AttachedTarget {
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
+        if let Some(port) = self.test_port(&node.name) {
+            port.ask().await.map_err(|error| error.to_string())?;
+        }
         match (self.address_behind(node), &self.clients) {
             (Some(address), Clients::Discovered(endpoints)) => endpoints.status_at(address).await,
             (Some(_), Clients::OfFile(target)) => target.status(node).await,
@@ -152,6 +155,10 @@ impl Service for AttachedTarget {
 
     fn serving_nodes(&self) -> &[String] {
         self.found.get().map_or(&self.likely, |found| &found.serving)
+    }
+
+    fn access_to_role(&self, role: &Role, _: &[NodeAddress], _: &TargetOptions) -> Option<Access> {
+        self.access_for_tests(role)
     }
 
     /// The platform has started every service.

@@ -20,6 +20,8 @@ use crate::file::option::OptionDefinition;
 use crate::file::{BUILT_IN, FileTarget, scenario};
 use crate::types::NodeAddress;
 
+/// The name of [`bare_project`].
+pub const BARE_PROJECT: &str = "compose";
 const COMPOSE: &str = "compose";
 const SERVICE: &str = "service";
 const TOP_FIELDS: &[&str] = &[
@@ -222,6 +224,17 @@ impl FileTarget {
         let ports = minijinja::Value::from(minijinja::value::Serde(ports));
         *self.found_ports.lock().unwrap_or_else(PoisonError::into_inner) = Some(ports);
     }
+}
+
+/// Returns the target of a Compose project that only the user's own tests talk to.
+///
+/// # Errors
+/// Fails if its built-in definition is invalid.
+pub fn bare_project() -> Result<FileTarget, FileError> {
+    let source = format!("name = '{BARE_PROJECT}'");
+    let top = Field::from_toml(Path::new(BARE_PROJECT), &source)?;
+    let client = ClientDefinition::absent(None, &top.at);
+    Ok(FileTarget::of(without_servers(&top, &source, Path::new(""), client)?, PathBuf::new()))
 }
 
 fn without_servers(

@@ -14,6 +14,7 @@
 //! | `servers` | which nodes listen for clients, and how long a run waits for them |
 //! | `announcing`, `answering` | the first contact with Redis or etcd, and with the other products |
 //! | `sample_requests` | a write and a read for the steps of a finding |
+//! | `test_ports` | the port and the login of each container, for the user's own tests |
 //! | `adapter` | the interface to the harness |
 
 mod adapter;
@@ -29,6 +30,7 @@ mod secrets;
 mod selection;
 mod servers;
 mod settings;
+mod test_ports;
 mod tls;
 mod topology;
 mod words;
@@ -48,6 +50,7 @@ use crate::systems::endpoints::Endpoints;
 use crate::systems::redis_lock;
 use crate::types::{Kind, NodeAddress, OptionError};
 use clients::Shape;
+pub use clients::{BARE_PROJECT, bare_project};
 use logins::Options;
 use products::Product;
 pub use products::target_for;
@@ -65,6 +68,8 @@ pub struct Deployment<'a> {
     pub named: &'a [NamedService],
     /// Whether the containers run already, and have other users.
     pub is_shared: bool,
+    /// Whether the user's own tests drive the run.
+    pub is_for_tests: bool,
     /// The file or the selector that defines them.
     pub place: &'a str,
     /// The seed of the run.
@@ -114,6 +119,8 @@ struct AttachedTarget {
     found: OnceLock<Found>,
     unfinished_steps: OnceLock<Vec<String>>,
     is_shared: bool,
+    is_for_tests: bool,
+    test_ports: OnceLock<test_ports::TestPorts>,
 }
 
 /// What the first contact has found.
@@ -137,7 +144,12 @@ pub fn attach(
     deployment: &Deployment<'_>,
 ) -> Result<Attached, OptionError> {
     let all = deployment.services;
-    let of_file = file.map(|path| clients_of_file(target, path)).transpose()?;
+    let is_bare = file.is_none() && target.name() == BARE_PROJECT;
+    let of_file = match file {
+        Some(path) => Some(clients_of_file(target, path)?),
+        None => is_bare.then(bare_project).transpose().map_err(option_error)?,
+    };
+    let is_application = of_file.is_some();
     let protocol = match (&of_file, target.about().endpoint_kind) {
         (Some(of_file), _) => of_file.definition.client.driver().map(|driver| driver.name),
         (None, Some(Kind::Etcd)) => Some("etcd"),
@@ -155,15 +167,19 @@ pub fn attach(
         selection::check_names(&named, all)
             .map_err(|error| option_error(service.location.error(error.reason)))?;
     }
+    if is_bare && named.is_empty() {
+        let lasting = all.iter().filter(|it| !it.nodes.is_empty() && !companions::is_setup_step(it));
+        named.extend(lasting.map(|it| NamedService { name: it.name.clone(), container: None, port: None }));
+    }
     named.iter_mut().for_each(|named| named.infer_port(product, all));
     let wholes = Vec::from_iter(all.iter().filter(|service| !service.is_part).cloned());
-    if file.is_some() && named.is_empty() && wholes.len() > 1 {
+    if is_application && named.is_empty() && wholes.len() > 1 {
         return Err(OptionError { reason: "name the services that serve clients with --service".to_owned() });
     }
     let system = match named.is_empty() {
         true => System::of_product(product, &wholes),
         // A target file has the addresses of only the services that it names.
-        false => System::of_named(product.filter(|_| file.is_none()), &named, &wholes),
+        false => System::of_named(product.filter(|_| !is_application), &named, &wholes),
     };
     let is_redlock = target.name() == redis_lock::NAME && target.about().has_independent_servers;
     // Running servers can be asked at once.
@@ -171,7 +187,7 @@ pub fn attach(
         system.check_related(product, all)?;
     }
     // An application needs all its parts, and the containers of others are there in any case.
-    let names = match file.is_some() || deployment.is_shared {
+    let names = match is_application || deployment.is_shared {
         true => all.iter().map(|service| service.name.clone()).collect(),
         false => {
             let members = all.iter().filter(|service| system.has(service));
@@ -208,7 +224,7 @@ pub fn attach(
         );
         return Err(OptionError { reason });
     }
-    let footprint = (deployment.is_shared && file.is_none() && target.about().endpoint_kind.is_none())
+    let footprint = (deployment.is_shared && !is_application && target.about().endpoint_kind.is_none())
         .then(|| Arc::new(Footprint::of_named_data(deployment.seed)));
     let may_be_clustered = |service: &ServiceOutline| {
         service.is_built || product.is_some_and(|product| topology::is_clustered(product, service))
@@ -238,13 +254,13 @@ pub fn attach(
         name: service.role.clone(),
         nodes: service.nodes.clone(),
         place: deployment.place.to_owned(),
-        is_own: file.is_some() && target_for(service).is_none(),
+        is_own: is_application && target_for(service).is_none(),
         is_spared: service.is_spared || companions::is_setup_step(service) && !system.has(service),
         is_part: service.is_part,
         has_readiness: true,
         has_data: service.takes_disk,
         elects_primary: elects_primary
-            && (file.is_some() || !service.nodes.iter().any(|node| lone_proxies.contains(node)))
+            && (is_application || !service.nodes.iter().any(|node| lone_proxies.contains(node)))
             && service.nodes.iter().any(|node| match entrances.is_empty() {
                 true => likely.contains(node),
                 false => servers.contains(node),
@@ -258,12 +274,12 @@ pub fn attach(
         name: target.name().to_owned(),
         roles: services.iter().map(role).collect(),
         others: all.iter().filter(|service| !names.contains(&service.name)).cloned().collect(),
-        shows_uncommitted: file.is_none()
+        shows_uncommitted: !is_application
             && protocol.is_some_and(|protocol| shape.shows_uncommitted(protocol)),
         learned: Mutex::new(Learned::of(all)),
         clients,
         product,
-        has_own_addresses: file.is_some(),
+        has_own_addresses: is_application,
         services,
         named,
         expected,
@@ -274,6 +290,8 @@ pub fn attach(
         found: OnceLock::new(),
         unfinished_steps: OnceLock::new(),
         is_shared: deployment.is_shared,
+        is_for_tests: deployment.is_for_tests,
+        test_ports: OnceLock::new(),
     };
     Ok(Attached { target: Arc::new(target), services: names, ports })
 }

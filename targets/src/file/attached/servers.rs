@@ -101,6 +101,11 @@ impl Attachment for AttachedTarget {
         }
         let steps = Vec::from_iter(steps.iter().map(|(node, ..)| node.name.to_string()));
 
+        let (test_ports, closed) = self.find_test_ports(if self.is_for_tests { &running } else { &[] });
+        if let Some(closed) = closed.filter(|_| waits(PATIENCE)) {
+            return Err(closed);
+        }
+
         running.retain(|(node, ..)| self.is_candidate(&node.name));
         let product = self.product.filter(|_| !self.has_own_addresses);
         let initializing = running
@@ -137,6 +142,7 @@ impl Attachment for AttachedTarget {
             ));
         }
         let _ = self.found.set(found);
+        let _ = self.test_ports.set(test_ports);
         let _ = self.unfinished_steps.set(steps);
         Ok(attempt.warnings)
     }

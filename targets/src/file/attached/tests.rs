@@ -36,7 +36,14 @@ fn after(needed: &str, service: ServiceOutline) -> ServiceOutline {
 
 fn attached(target: &str, services: &[ServiceOutline], named: &[&str]) -> Result<Attached, OptionError> {
     let named: Vec<NamedService> = named.iter().map(|name| name.parse().unwrap()).collect();
-    let deployment = Deployment { services, named: &named, is_shared: false, place: "compose.yaml", seed: 1 };
+    let deployment = Deployment {
+        services,
+        named: &named,
+        is_shared: false,
+        is_for_tests: false,
+        place: "compose.yaml",
+        seed: 1,
+    };
     attach(crate::internal::built_in_target(target).unwrap().as_ref(), None, &deployment)
 }
 

@@ -197,6 +197,16 @@ impl Service for ServiceTarget {
         &self.roles
     }
 
+    fn access_to_role(
+        &self,
+        role: &Role,
+        cluster: &[NodeAddress],
+        options: &TargetOptions,
+    ) -> Option<Access> {
+        let part = self.running().find(|part| part.role.name == role.name)?;
+        self.access_to(part, &part.among(cluster), options).ok()
+    }
+
     fn start_order(
         &self,
         cluster: &[NodeAddress],

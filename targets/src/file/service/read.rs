@@ -53,7 +53,8 @@ struct Reader<'a> {
     built_in: BuiltIn,
     /// The `[node]` table, from which the roles with a command inherit.
     common: NodeDefinition,
-    client: &'a Field,
+    /// A service that only the user's own tests drive needs none.
+    client: Option<&'a Field>,
 }
 
 impl ServiceTarget {
@@ -70,20 +71,29 @@ impl ServiceTarget {
             return Err(all.at.error(format!("a service can have at most {MAX_ROLES} roles")));
         }
         let names: Vec<(&str, usize)> = tables.iter().map(|(name, _)| name.as_str()).zip(0..).collect();
-        let client = top.required("client", "add a [client] table with the role that serves clients")?;
-        client.entries()?;
-        let serving_field = client.required("role", "set it to the role that serves clients")?;
-        let serving = order::index_of(serving_field, &names)?;
+        if ["workloads", "workload", scenario::TABLE].iter().any(|name| top.get(name).is_some()) {
+            top.required("client", "add a [client] table with the role that serves clients")?;
+        }
+        let client = top.get("client");
+        client.map(Field::entries).transpose()?;
+        let serving_field = client
+            .map(|client| client.required("role", "set it to the role that serves clients"))
+            .transpose()?;
+        let serving = serving_field.map(|field| order::index_of(field, &names)).transpose()?;
         let common =
             top.optional("node", |field| NodeDefinition::read(field, base_dir, &NodeDefinition::default()))?;
         let reader = Reader { top, source, base_dir, built_in, common: common.unwrap_or_default(), client };
 
         let mut parts = Vec::new();
         for (at, (name, table)) in tables.iter().enumerate() {
-            parts.push(reader.part(name, table, at == serving)?);
+            parts.push(reader.part(name, table, Some(at) == serving)?);
         }
-        if parts[serving].role.nodes.is_empty() {
-            return Err(serving_field.at.error("this role runs only once; name one that keeps running"));
+        // An application is usually listed after what it needs.
+        let serving = serving.or_else(|| parts.iter().rposition(|part| !part.role.nodes.is_empty()));
+        let serving =
+            serving.ok_or_else(|| all.at.error("no role keeps running; add a [role.NAME] table"))?;
+        if let Some(field) = serving_field.filter(|_| parts[serving].role.nodes.is_empty()) {
+            return Err(field.at.error("this role runs only once; name one that keeps running"));
         }
         let roles = number_nodes(&mut parts, serving)?;
         let (front, workloads) = reader.front(&parts[serving])?;
@@ -149,9 +159,9 @@ impl Reader<'_> {
         role.is_own = true;
         role.has_readiness = is_serving || node.ready.is_some();
         role.has_data = node.templates().any(|text| text.text.contains("node.data"));
-        let client = match is_serving {
-            true => ClientDefinition::read_of_role(self.client, address)?,
-            false => ClientDefinition::absent(address, &table.at),
+        let client = match self.client.filter(|_| is_serving) {
+            Some(client) => ClientDefinition::read_of_role(client, address)?,
+            None => ClientDefinition::absent(address, &table.at),
         };
         self.with_command(role, node, client, table)
     }
@@ -254,7 +264,11 @@ impl Reader<'_> {
         if let Kind::Own(target) = &serving.kind {
             return Ok((Arc::clone(target), target.definition.workloads.clone()));
         }
-        let client = ClientDefinition::read_of_target(self.client)?;
+        let Some(client) = self.client else {
+            let absent = ClientDefinition::absent(None, &self.top.at);
+            return Ok((self.file_target(NodeDefinition::default(), absent, 1)?, Vec::new()));
+        };
+        let client = ClientDefinition::read_of_target(client)?;
         let has_own_workloads =
             client.is_program() || ["workloads", scenario::TABLE].iter().any(|it| self.top.get(it).is_some());
         let front = self.file_target(NodeDefinition::default(), client, 1)?;

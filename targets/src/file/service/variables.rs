@@ -33,7 +33,7 @@ impl ServiceTarget {
     }
 
     /// A role without a port, or one whose target takes no client programs, has no addresses.
-    fn access_to(
+    pub(super) fn access_to(
         &self,
         part: &Part,
         nodes: &[NodeAddress],

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
 
 use super::announced::Rewriter;
@@ -19,6 +19,10 @@ use crate::types::Announcements;
 
 /// Servers decide how many addresses they announce, and each takes a port for each client.
 const MAX_LISTENERS: usize = 10_000;
+const MAX_OUTSIDE_PORTS: usize = 128;
+/// Less than the time after which TCP repeats a lost handshake.
+const HANDSHAKE_LIMIT: Duration = Duration::from_millis(500);
+const BACKLOG: u32 = 1024;
 /// The pause after a failed `accept`, which usually means that the process is out of files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -33,6 +37,32 @@ type Resolve = Box<dyn Fn(&str) -> String + Send + Sync>;
 pub(super) struct Listeners {
     resolve: Resolve,
     ports: Mutex<HashMap<(u32, String), Listening>>,
+    pub(super) outside: Option<Arc<OutsideClient>>,
+}
+
+/// A client in another process, which stays outside the run's sandbox.
+pub struct OutsideClient {
+    number: u32,
+    /// A socket stays in the network namespace in which it was created, also if it is bound later.
+    sockets: Mutex<Vec<TcpSocket>>,
+}
+
+impl OutsideClient {
+    /// Call this before the sandbox is entered.
+    ///
+    /// # Errors
+    /// Fails if the process is out of files.
+    pub fn new(number: u32) -> io::Result<Self> {
+        let sockets = (0..MAX_OUTSIDE_PORTS).map(|_| TcpSocket::new_v4()).collect::<io::Result<_>>()?;
+        Ok(OutsideClient { number, sockets: Mutex::new(sockets) })
+    }
+
+    fn listen(&self) -> io::Result<TcpListener> {
+        let used_up = || io::Error::other(format!("the limit is {MAX_OUTSIDE_PORTS} addresses"));
+        let socket = lock(&self.sockets).pop().ok_or_else(used_up)?;
+        socket.bind((std::net::Ipv4Addr::LOCALHOST, 0).into())?;
+        socket.listen(BACKLOG)
+    }
 }
 
 struct Listening {
@@ -43,7 +73,7 @@ struct Listening {
 
 impl Listeners {
     pub(super) fn new(resolve: Resolve) -> Self {
-        Listeners { resolve, ports: Mutex::default() }
+        Listeners { resolve, ports: Mutex::default(), outside: None }
     }
 }
 
@@ -74,11 +104,17 @@ fn listen(caller: &Caller, address: &str, announcements: Announcements) -> io::R
     if ports.len() >= MAX_LISTENERS {
         return Err(io::Error::other(format!("the limit is {MAX_LISTENERS} ports")));
     }
-    let listener = std::net::TcpListener::bind((HOST, 0))?;
-    listener.set_nonblocking(true)?;
+    let listener = match listeners.outside.as_ref().filter(|outside| outside.number == caller.client) {
+        Some(outside) => outside.listen()?,
+        None => {
+            let listener = std::net::TcpListener::bind((HOST, 0))?;
+            listener.set_nonblocking(true)?;
+            TcpListener::from_std(listener)?
+        }
+    };
     let port = listener.local_addr()?.port();
     let route = Route { caller: caller.clone(), address, announcements };
-    let task = tokio::spawn(route.serve(TcpListener::from_std(listener)?));
+    let task = tokio::spawn(route.serve(listener));
     ports.insert(key, Listening { port, task });
     Ok(port)
 }
@@ -116,10 +152,15 @@ impl Route {
             tokio::select! {
                 server = &mut connecting => break server?,
                 read = from_program.read_buf(&mut request), if request.len() < MAX_MESSAGE => {
-                    // Without the proxy, a program that gives up now would have sent nothing.
-                    if read? == 0 {
+                    if read? > 0 {
+                        continue;
+                    }
+                    // Without the proxy, a program that gives up on a blocked link would have sent nothing. One
+                    // that only closes early must not lose its request.
+                    if request.is_empty() || self.caller.proxy.is_cut_off(self.caller.client, &self.address) {
                         return Ok(());
                     }
+                    break tokio::time::timeout(HANDSHAKE_LIMIT, &mut connecting).await??;
                 }
             }
         };

@@ -10,6 +10,8 @@ pub(super) fn of(system: &System, cluster: &[NodeAddress]) -> Access {
     let is_replicated = matches!(system.topology(), Topology::Replicated | Topology::Sentinel);
     let login = system.login();
     Access {
+        protocol: None,
+        database_name: None,
         roles: None,
         addresses: servers.iter().map(|server| server.address.clone()).collect(),
         kind: Some(system.kind()),

@@ -21,7 +21,7 @@ pub(super) const SHORT_PAGES: &[ShortPage] = &[
         command: &["run"],
         examples: &[
             "raft-kv",
-            "raft-kv --bug raft.leader-reads-locally -f partition:primaries",
+            "raft-kv --bug raft.leader-reads-locally -f partition@primaries",
             "redis --endpoint db1:6379",
         ],
         flags: &[

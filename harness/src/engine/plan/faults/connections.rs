@@ -26,6 +26,11 @@ pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
         }
 }
 
+/// Returns whether the fault acts on the connections of clients, by default to every server.
+pub(super) fn is_for_clients(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
+    uses_proxy(spec, cluster) || matches!(spec, FaultSpec::OnNodes(spec) if spec.acts_on_connections())
+}
+
 /// Returns the specs to draw from, in which each whole class is replaced by the kinds that the proxy has.
 pub(super) fn drawable(requests: &[Request], cluster: &ClusterInfo<'_>) -> Vec<Request> {
     let kinds = |spec: &FaultSpec| match spec {
@@ -34,7 +39,7 @@ pub(super) fn drawable(requests: &[Request], cluster: &ClusterInfo<'_>) -> Vec<R
             let shapes = PartitionKind::ALL.into_iter().filter(|shape| !shape.is_drawn());
             shapes.map(FaultSpec::Partition).chain(has_sides.then(|| spec.clone())).collect()
         }
-        FaultSpec::OnNodes(on_nodes) if uses_proxy(spec, cluster) || on_nodes.acts_on_connections() => {
+        FaultSpec::OnNodes(on_nodes) if is_for_clients(spec, cluster) => {
             // A random server would often be a replica that no client uses.
             let aim = on_nodes.aim.or(Some(NodeSelector::All));
             let is_wanted = |name: &&str| {
@@ -49,7 +54,7 @@ pub(super) fn drawable(requests: &[Request], cluster: &ClusterInfo<'_>) -> Vec<R
     let mut all = Vec::new();
     for request in requests {
         let specs =
-            if request.isolated.is_some() { vec![request.spec.clone()] } else { kinds(&request.spec) };
+            if request.isolated().is_some() { vec![request.spec.clone()] } else { kinds(&request.spec) };
         all.extend(specs.into_iter().map(|spec| Request { spec, ..request.clone() }));
     }
     all

@@ -21,8 +21,9 @@ pub(super) fn require_names(args: &RunArgs) -> Result<(), PlanError> {
 
 /// Aims a fault at one node, unless the user has selected its nodes.
 pub(super) fn spare_the_majority(request: &mut Request) {
+    let isolated = request.isolated();
     match &mut request.spec {
-        FaultSpec::AnyPartition if request.isolated.is_none() => {
+        FaultSpec::AnyPartition if isolated.is_none() => {
             request.spec = FaultSpec::Partition(PartitionKind::One);
         }
         FaultSpec::OnNodes(spec) => spec.aim = spec.aim.or(Some(NodeSelector::One)),

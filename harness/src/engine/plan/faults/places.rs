@@ -4,6 +4,7 @@ use network::Partition;
 use targets::internal::Role;
 
 use super::{ClusterInfo, PlanError};
+use crate::faults::entry::Entry;
 use crate::faults::kinds::client::CLIENTS;
 use crate::faults::kinds::network::on_endpoints;
 use crate::faults::place::{Place, PlacedEntry, Request};
@@ -103,6 +104,21 @@ impl<'a> Places<'a> {
         Ok(Request { place: Some(place(placed, nodes)), ..spec.into() })
     }
 
+    /// Rewrites a fault on the links of a node if they can only lead to the clients, one of which is the user's test.
+    pub(super) fn toward_the_test(&self, entry: &str) -> Option<String> {
+        let has_no_other_links = self.cluster.nodes.len() == 1 || self.cluster.backend().has_proxy();
+        let (fault, place) = entry.split_once('@').map_or((entry, None), |(fault, it)| (fault, Some(it)));
+        let is_on_links = match fault.parse().ok()? {
+            FaultSpec::OnNodes(spec) => spec.class == FaultClass::Network && spec.files.is_none(),
+            other => other == FaultSpec::AnyPartition,
+        };
+        match place {
+            _ if !has_no_other_links || !is_on_links => None,
+            Some(name) => self.nodes_of(name).map(|_| format!("{fault}@{CLIENTS}+{name}")),
+            None => Some(Entry::parse(&format!("{fault}@{CLIENTS}")).ok()?.fault),
+        }
+    }
+
     /// Returns the two ends of `a+b`. The clients are one name.
     fn sides(&self, entry: &str, placed: &PlacedEntry<'_>) -> Result<[Vec<String>; 2], PlanError> {
         let side = |name: &str| if name == CLIENTS { Ok(vec![CLIENTS.to_owned()]) } else { self.named(name) };
@@ -181,10 +197,8 @@ impl<'a> Places<'a> {
         if selector.depends_on_primaries() && !(self.cluster.has_primaries() && nodes.iter().any(elects)) {
             return refuse(entry, "these nodes elect no primary; use `one` or `minority`");
         }
-        let at_injection = Some(selector).filter(|selector| selector.is_resolved_at_injection());
         Ok(Request {
-            place: Some(Place { isolated: at_injection, ..place(placed, nodes) }),
-            isolated: Some(selector),
+            place: Some(Place { isolated: Some(selector), ..place(placed, nodes) }),
             ..FaultSpec::AnyPartition.into()
         })
     }

@@ -69,7 +69,7 @@ impl FaultRequest {
             }
             (Some("all"), _) => (possible(standard_specs()), Strictness::Optional),
             (Some("none"), _) => (Vec::new(), Strictness::Required),
-            (Some(list), _) => (listed(list, cluster, places)?, Strictness::Required),
+            (Some(list), _) => (listed(list, args, cluster, places)?, Strictness::Required),
         };
         for partition in &args.grudge {
             let partition = places.expanded(partition);
@@ -86,7 +86,12 @@ impl FaultRequest {
 }
 
 /// Parses the value of `--faults`.
-fn listed(list: &str, cluster: &ClusterInfo<'_>, places: &Places<'_>) -> Result<Vec<Request>, PlanError> {
+fn listed(
+    list: &str,
+    args: &RunArgs,
+    cluster: &ClusterInfo<'_>,
+    places: &Places<'_>,
+) -> Result<Vec<Request>, PlanError> {
     let entries: Vec<&str> = list.split(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
     if entries.is_empty() {
         return Err(PlanError::Bad(
@@ -110,7 +115,10 @@ fn listed(list: &str, cluster: &ClusterInfo<'_>, places: &Places<'_>) -> Result<
         }
     };
     let request = |entry: &str| {
-        let Entry { fault, settings } = Entry::parse(entry)?;
+        let Entry { mut fault, settings } = Entry::parse(entry)?;
+        if args.is_driven {
+            fault = places.toward_the_test(&fault).unwrap_or(fault);
+        }
         let request = match PlacedEntry::parse(&fault) {
             Some(placed) => places.request(entry, &placed, parse)?,
             None => parse(&fault)?.into(),

@@ -15,7 +15,7 @@ const BINARY: &str = "binary";
 const MAX_VALUES: usize = 10;
 
 /// The options that change during a run, each with all its values.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(in crate::engine::plan) struct Sequences(Vec<(String, Vec<String>)>);
 
 impl Sequences {

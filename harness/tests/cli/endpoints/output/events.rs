@@ -57,7 +57,7 @@ fn a_paused_etcd_gets_no_advice_on_timeouts_and_fails_only_a_limit() {
             assert_eq!(output.ended.status.code(), Some(code), "{}", output.ended.stdout);
         }
         assert!(output.has_event("stopped-answering") && output.has_event("answered-again"));
-        for text in ["under no faults", "--op-timeout if", "still down"] {
+        for text in ["with no faults", "--op-timeout if", "still down"] {
             assert!(!output.file("summary.md").contains(text), "{}", output.ended.stdout);
         }
     }

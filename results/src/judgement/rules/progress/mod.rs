@@ -203,7 +203,7 @@ impl Service {
             }
             (CoverageVerdict::Sufficient, None) if !self.by_fault.is_empty() => {
                 coverage.reason = format!(
-                    "{} of {} operations succeeded, {} of them under {}.",
+                    "{} of {} operations succeeded, {} of them during {}.",
                     coverage.operations.ok,
                     coverage.operations.total(),
                     self.under_faults.ok,

@@ -1,0 +1,177 @@
+//! Injects and heals the faults of a test, and waits until the system has recovered from them.
+
+use std::sync::Arc;
+
+use machines::nodes::cluster::futures_all;
+use results::run_results::Recovery;
+use serde_json::{Value as Json, json};
+
+use super::{Refusal, Session, refuse};
+use crate::faults::Step;
+use crate::faults::runner::{Demanded, Problem, StepState};
+
+/// Each injection and healing takes time in proportion to this.
+const MAX_ACTIVE: usize = 100;
+
+#[derive(Clone)]
+pub(super) struct TestFault {
+    pub(super) id: u64,
+    /// As the test wrote it.
+    pub(super) text: String,
+    pub(super) step: Demanded,
+    has_length: bool,
+    has_trigger: bool,
+    /// Whether the test knows how it has ended.
+    is_settled: bool,
+    /// When an error left its block, if it was still in force then.
+    pub(super) aborted_at: Option<u64>,
+}
+
+impl TestFault {
+    fn complaint(&self, state: &StepState) -> Option<String> {
+        let text = &self.text;
+        Some(match state.problem.as_ref()? {
+            Problem::NoEffect(reason) => format!("the fault `{text}` did not take effect: {reason}"),
+            Problem::MetNoTraffic => format!(
+                "the fault `{text}` affected no connection; send a request while it is active, to an address that \
+                 Stormglass has given"
+            ),
+            Problem::NotHealed(reason) => format!("the fault `{text}` was not healed: {reason}"),
+        })
+    }
+}
+
+impl Session<'_> {
+    pub(super) fn has_active_fault(&self) -> bool {
+        self.active_faults() > 0
+    }
+
+    fn active_faults(&self) -> usize {
+        self.state.borrow().faults.iter().filter(|fault| !fault.step.has_ended()).count()
+    }
+
+    pub(super) async fn inject(&self, entry: &str, when: Option<&str>) -> Result<Json, Refusal> {
+        let most = if self.plan.takes_turns { 1 } else { MAX_ACTIVE };
+        if self.active_faults() >= most {
+            return refuse(format!("the limit of active faults is {most} here; heal one first"));
+        }
+        let trigger = when.map(str::parse).transpose().or_else(|error| refuse(format!("`when`: {error}")))?;
+        let number = self.state.borrow().faults.len() as u64;
+        let id = self.state.borrow().next_fault;
+        let step = Step { id, ..self.plan.step_for_test(self.driven, entry, trigger, number)? };
+        let class = step.fault.class().name();
+        let fault = TestFault {
+            id,
+            text: when.map_or_else(|| entry.to_owned(), |when| format!("{entry} {when}")),
+            has_length: step.full_length,
+            has_trigger: when.is_some(),
+            step: self.runner.demand(step, self.fault_runtime),
+            is_settled: false,
+            aborted_at: None,
+        };
+        {
+            let mut state = self.state.borrow_mut();
+            state.next_fault += 1;
+            state.is_disturbed = true;
+            state.faults.push(fault.clone());
+        }
+        let begun = fault.step.begun().await;
+        if let Some(complaint) = fault.complaint(&begun) {
+            fault.step.heal().await;
+            self.state.borrow_mut().faults.retain(|other| other.id != id);
+            return refuse(complaint);
+        }
+        self.driven.link.notes().classes.insert(class);
+        Ok(json!({"fault": id, "nodes": begun.nodes, "evidence": begun.evidence}))
+    }
+
+    /// Returns the faults whose end the test does not know yet: one, or else all.
+    fn settle(&self, id: Option<u64>) -> Vec<TestFault> {
+        let mut taken = Vec::new();
+        for fault in &mut self.state.borrow_mut().faults {
+            if id.is_none_or(|id| id == fault.id) && !std::mem::replace(&mut fault.is_settled, true) {
+                taken.push(fault.clone());
+            }
+        }
+        taken
+    }
+
+    /// A fault with a length first lasts that long.
+    pub(super) async fn heal(&self, id: Option<u64>) -> Result<Json, Refusal> {
+        let heal = async |fault: TestFault| {
+            let has_begun = !fault.has_trigger || fault.step.state().evidence.is_some();
+            if fault.has_length && has_begun {
+                fault.step.ended().await;
+            }
+            fault.complaint(&fault.step.heal().await)
+        };
+        let complaints = futures_all(self.settle(id).into_iter().map(heal)).await;
+        complaints.into_iter().flatten().next().map_or(Ok(json!({})), refuse)
+    }
+
+    /// Heals at once, and never fails, because that would hide the error of the test.
+    pub(super) async fn abort(&self, id: Option<u64>) -> Result<Json, Refusal> {
+        for fault in &mut self.state.borrow_mut().faults {
+            if id.is_none_or(|id| id == fault.id) && !fault.step.has_ended() {
+                fault.aborted_at = Some(self.recorder.now());
+            }
+        }
+        futures_all(self.settle(id).iter().map(|fault| fault.step.heal())).await;
+        Ok(json!({}))
+    }
+
+    /// Heals every fault at once. Returns the complaints that the test does not know yet.
+    pub(super) async fn end_faults(&self) -> Vec<String> {
+        let unsettled = self.settle(None);
+        let all = self.state.borrow().faults.clone();
+        futures_all(all.iter().map(|fault| fault.step.heal())).await;
+        unsettled.iter().filter_map(|fault| fault.complaint(&fault.step.state())).collect()
+    }
+
+    pub(super) async fn recover(&self) -> Result<Json, Refusal> {
+        self.heal(None).await?;
+        match self.await_health(&[]).await {
+            Some(reason) => refuse(format!("the system did not recover: {reason}")),
+            None => Ok(json!({})),
+        }
+    }
+
+    /// Also starts the servers that have crashed, which `recover` must not hide from a test.
+    pub(in crate::engine::run) async fn restore(&self) -> Recovery {
+        let began = self.recorder.now();
+        let states = futures_all(self.plan.nodes.iter().map(|node| self.cluster.server_state(node))).await;
+        let has_exit = states.iter().flatten().any(|state| state.end.is_some());
+        let is_disturbed = has_exit || self.state.borrow().is_disturbed;
+        let problem = if is_disturbed { self.heal_all().await } else { None };
+        self.state.borrow_mut().is_disturbed = problem.is_some();
+        Recovery {
+            recovered: Some(problem.is_none()),
+            seconds: Some(self.recorder.now().saturating_sub(began) as f64 / 1e9),
+            reason: problem.unwrap_or_else(|| "every server is ready".to_owned()),
+        }
+    }
+
+    async fn heal_all(&self) -> Option<String> {
+        let runner = Arc::clone(self.runner);
+        let unhealed = match self.fault_runtime.spawn(async move { runner.heal_all().await }).await {
+            Ok(unhealed) => unhealed,
+            Err(error) => return Some(error.to_string()),
+        };
+        match unhealed.ours.first().or(unhealed.servers.first()) {
+            Some(problem) => Some(problem.clone()),
+            None => self.await_health(&unhealed.lost).await,
+        }
+    }
+
+    /// Waits until every server is ready and stays up, and a failover has ended. Otherwise says what is missing.
+    async fn await_health(&self, lost: &[String]) -> Option<String> {
+        let limit = self.plan.recovery_limit;
+        if let Some(unready) = self.cluster.unready_member(limit).await {
+            return Some(unready);
+        }
+        if let Some(unstable) = self.runner.restarts.await_stable(lost, limit).await {
+            return Some(unstable);
+        }
+        Some(self.settled.wait(lost, limit, self.progress).await.err()?.reason)
+    }
+}

@@ -1,0 +1,139 @@
+//! The beginning and the end of a test.
+
+use std::path::Path;
+use std::time::Duration;
+
+use machines::nodes::cluster::futures_all;
+use results::internal::{TestEvent, TestFailure};
+use results::text::shorten;
+use serde_json::{Value as Json, json};
+use tokio::time::{sleep, timeout};
+
+use super::excerpt::Excerpt;
+use super::{Refusal, Session, refuse};
+use crate::engine::test_link::outcome::FaultsOfTest;
+use crate::engine::test_link::protocol::ReportedFailure;
+use crate::faults::runner::record_event;
+
+const MAX_NAME_CHARS: usize = 300;
+const MAX_MESSAGE_CHARS: usize = 4000;
+const MAX_SOURCE_MIB: u64 = 4;
+/// The usual time until a line of a server's log is in the run's directory, with a margin.
+const LOCAL_DELAY: Duration = Duration::from_millis(20);
+const REMOTE_DELAY: Duration = Duration::from_millis(100);
+const EXIT_LIMIT: Duration = Duration::from_secs(2);
+
+pub(super) struct Running {
+    name: String,
+    began: u64,
+    /// Unset while the test begins or ends.
+    excerpt: Option<Excerpt>,
+}
+
+impl Session<'_> {
+    pub(super) async fn begin(&self, name: &str) -> Result<Json, Refusal> {
+        if let Some(other) = &self.state.borrow().test {
+            return refuse(format!(
+                "the test {} still uses this deployment; tests that run at once need one each",
+                other.name
+            ));
+        }
+        let name = shorten(name, MAX_NAME_CHARS);
+        self.state.borrow_mut().test =
+            Some(Running { name: name.clone(), began: self.recorder.now(), excerpt: None });
+        self.end_faults().await;
+        self.expected_crashes.forget_faults();
+        let recovery = self.restore().await;
+        let mut state = self.state.borrow_mut();
+        state.faults.clear();
+        if recovery.recovered != Some(true) {
+            state.test = None;
+            return refuse(format!(
+                "the deployment has not recovered from an earlier test: {}",
+                recovery.reason
+            ));
+        }
+        state.tests_begun += 1;
+        let excerpt = Excerpt::begin(self.recorder, &self.plan.nodes, state.tests_begun);
+        state.test = Some(Running { name, began: self.recorder.now(), excerpt: Some(excerpt) });
+        Ok(json!({}))
+    }
+
+    /// Ends a test, and leaves the deployment to the next one.
+    pub(super) async fn end(&self, failure: Option<&ReportedFailure>) -> Result<Json, Refusal> {
+        let excerpt = self.state.borrow_mut().test.as_mut().and_then(|test| test.excerpt.take());
+        let Some(excerpt) = excerpt else { return refuse("no test has begun") };
+        let faults = self.record_end(failure).await;
+        record_event(self.recorder, &self.restore().await);
+        self.state.borrow_mut().faults.clear();
+        let judged = excerpt.judge(self.plan, self.recorder, faults).await;
+        self.state.borrow_mut().test = None;
+        let (outcome, fingerprints) =
+            judged.or_else(|error| refuse(format!("cannot judge the test: {error}")))?;
+        self.driven.link.notes().reported.extend(fingerprints);
+        Ok(json!(outcome))
+    }
+
+    /// Heals the faults of the test, and records how it has ended.
+    pub(super) async fn record_end(&self, reported: Option<&ReportedFailure>) -> FaultsOfTest {
+        let mut time = self.recorder.now();
+        let mut faults = FaultsOfTest::default();
+        for fault in &self.state.borrow().faults {
+            let left_at =
+                fault.aborted_at.filter(|_| reported.is_some_and(|it| it.during.contains(&fault.id)));
+            time = time.min(left_at.unwrap_or(time));
+            let is_active = left_at.is_some() || !fault.step.has_ended();
+            let group = if is_active { &mut faults.active } else { &mut faults.healed };
+            group.push(fault.text.clone());
+        }
+        let unverified = self.end_faults().await;
+        self.await_last_words().await;
+        let failure = reported.map(|reported| TestFailure {
+            message: shorten(&reported.message, MAX_MESSAGE_CHARS),
+            file: reported.file.as_deref().map(shown_path),
+            line: reported.line,
+            source: source_line(reported),
+            time,
+            faults: faults.active.clone(),
+        });
+        if let Some(Running { name, began, .. }) = &self.state.borrow().test {
+            record_event(
+                self.recorder,
+                &TestEvent { name: name.clone(), began: *began, failure, unverified },
+            );
+        }
+        faults
+    }
+
+    /// A server that panics closes its connections before its log is complete and its exit is seen.
+    async fn await_last_words(&self) {
+        let is_local = self.plan.backend.kind().capabilities().has_local_processes();
+        sleep(if is_local { LOCAL_DELAY } else { REMOTE_DELAY }).await;
+        let answers_or_exits = async |node: &String| {
+            while self.cluster.status(node).await.is_err() {
+                let state = self.cluster.server_state(node).await;
+                sleep(LOCAL_DELAY).await;
+                if state.is_ok_and(|state| state.end.is_some()) {
+                    return;
+                }
+            }
+        };
+        if timeout(EXIT_LIMIT, futures_all(self.plan.nodes.iter().map(answers_or_exits))).await.is_err() {
+            self.state.borrow_mut().is_disturbed = true;
+        }
+    }
+}
+
+fn shown_path(file: &str) -> String {
+    let here = std::env::current_dir().unwrap_or_default();
+    let path = Path::new(file);
+    shorten(&path.strip_prefix(here).unwrap_or(path).to_string_lossy(), MAX_NAME_CHARS)
+}
+
+fn source_line(failure: &ReportedFailure) -> Option<String> {
+    // Opening a FIFO would block.
+    let path = failure.file.as_deref().map(Path::new).filter(|path| path.is_file())?;
+    let text = targets::user_file::read_text(path, MAX_SOURCE_MIB).ok()?;
+    let line = text.lines().nth(usize::try_from(failure.line?).ok()?.checked_sub(1)?)?;
+    Some(shorten(line.trim(), MAX_NAME_CHARS))
+}

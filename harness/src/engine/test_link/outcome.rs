@@ -1,0 +1,120 @@
+//! What a test is told at its end. The libraries show the text as it is, so that all say the same.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use machines::exit::Exit;
+use results::explanation::Explanation;
+use results::internal::{Failure, Gap, Judgement, failed_tests};
+use results::run_results::RunResults;
+use results::store::file::REPORT;
+use results::text::visible;
+use serde::Serialize;
+
+const MAX_FAILURES: usize = 3;
+const MAX_EXCERPT_LINES: usize = 12;
+const MAX_FAULTS: usize = 10;
+
+/// The faults of one test, as it wrote them.
+#[derive(Clone, Default, Serialize)]
+pub(crate) struct FaultsOfTest {
+    /// Those that were in force when it failed or ended.
+    pub(crate) active: Vec<String>,
+    pub(crate) healed: Vec<String>,
+}
+
+#[derive(Clone, Default, Serialize)]
+pub(crate) struct Outcome {
+    /// Whether Stormglass has found nothing wrong. A failure that the test has reported itself does not count.
+    pub(crate) passed: bool,
+    pub(crate) text: String,
+    /// Its file exists only if the run or the test has failed, or is kept.
+    report: Option<PathBuf>,
+    verdict: &'static str,
+    anomaly: Option<String>,
+    #[serde(flatten)]
+    faults: FaultsOfTest,
+    /// Whether a server has failed, or the harness.
+    #[serde(skip)]
+    has_other_failure: bool,
+}
+
+/// A run, or the part of it that one test took, after its check.
+pub(crate) struct Judged<'a> {
+    pub(crate) dir: &'a Path,
+    pub(crate) results: &'a RunResults,
+    pub(crate) judgement: &'a Judgement,
+    pub(crate) explanation: &'a Explanation,
+}
+
+impl Outcome {
+    /// `reported` has the fingerprints of the failures that earlier tests were told.
+    pub(crate) fn of(judged: &Judged<'_>, faults: FaultsOfTest, reported: &BTreeSet<String>) -> Self {
+        let Judged { dir, results, judgement, explanation } = *judged;
+        let own = failed_tests(results);
+        let is_new = |failure: &&Failure| !own.contains(failure) && !reported.contains(&failure.fingerprint);
+        let failures = Vec::from_iter(judgement.failures.iter().filter(is_new));
+        let has_gap = judgement.gaps.iter().any(|gap| *gap != Gap::NoWorkload);
+        let lacks_verdict = has_gap && judgement.failures.is_empty();
+        let is_anomaly = failures.first().is_some_and(|failure| failure.is_anomaly()) && own.is_empty();
+        let has_ended_early = results.exit_code == Exit::HarnessFailure.code();
+
+        let mut lines = Vec::new();
+        if lacks_verdict || is_anomaly || has_ended_early {
+            lines.extend([explanation.title.clone(), explanation.sentence.clone()]);
+            lines.extend(explanation.log_tail.iter().map(|line| format!("    {line}")));
+        } else {
+            lines.extend(failures.iter().take(MAX_FAILURES).flat_map(|failure| describe(failure)));
+        }
+        lines.extend(faults.lines());
+        let report = std::path::absolute(dir.join(REPORT)).ok();
+        lines.extend(report.iter().map(|path| format!("report: {}", path.display())));
+        Outcome {
+            passed: failures.is_empty() && !lacks_verdict,
+            text: Vec::from_iter(lines.iter().map(|line| visible(line))).join("\n"),
+            report,
+            verdict: results.outcome(),
+            anomaly: failures.first().map(|failure| failure.name.clone()),
+            faults,
+            has_other_failure: failures.iter().any(|failure| !failure.is_anomaly()),
+        }
+    }
+
+    /// A test that has asked for the verdict may expect a violation. It does not expect a server's panic.
+    pub(crate) fn leave_anomalies_to_test(&mut self) {
+        self.passed = !self.has_other_failure;
+    }
+
+    /// For a test that has passed, and leaves no files.
+    pub(crate) fn without_report(self) -> Self {
+        Outcome { report: None, text: self.faults.lines().join("\n"), ..self }
+    }
+
+    /// For a run that has no results.
+    pub(crate) fn of_error(text: String) -> Self {
+        Outcome {
+            text,
+            verdict: checkers::Verdict::Unknown.as_str(),
+            has_other_failure: true,
+            ..Outcome::default()
+        }
+    }
+}
+
+fn describe(failure: &Failure) -> impl Iterator<Item = String> {
+    let excerpt = failure.excerpt.lines().take(MAX_EXCERPT_LINES);
+    let indented = excerpt.map(|line| format!("    {}", line.replace('\t', "  ")));
+    [format!("{}: {}", failure.name, failure.sentence)].into_iter().chain(indented)
+}
+
+impl FaultsOfTest {
+    fn lines(&self) -> Vec<String> {
+        let last = |faults: &[String]| match faults.len().saturating_sub(MAX_FAULTS) {
+            0 => faults.join(", "),
+            earlier => format!("{earlier} earlier ones, {}", faults[earlier..].join(", ")),
+        };
+        let groups = [("active faults", &self.active), ("healed faults", &self.healed)];
+        let filled = groups.into_iter().filter(|(_, faults)| !faults.is_empty());
+        filled.map(|(label, faults)| format!("{label}: {}", last(faults))).collect()
+    }
+}

@@ -1,0 +1,66 @@
+//! The messages between a test library and its run. `docs/reference/test-protocol.md` documents them.
+
+use serde::Deserialize;
+
+pub(crate) const VERSION: u64 = 1;
+
+/// Unknown fields are ignored, so that a later library can add some.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "op", rename_all = "kebab-case")]
+pub(crate) enum Operation {
+    Start {
+        protocol: u64,
+        /// The processes without which the run ends, besides its parent.
+        #[serde(default)]
+        watch: Vec<i32>,
+    },
+    Begin {
+        name: String,
+    },
+    Address {
+        name: Option<String>,
+    },
+    Inject {
+        fault: String,
+        when: Option<String>,
+    },
+    Heal {
+        /// `None` stands for all.
+        fault: Option<u64>,
+        /// Whether an error has left the block of this fault.
+        #[serde(default)]
+        aborted: bool,
+    },
+    Recover,
+    Verdict,
+    End {
+        failure: Option<ReportedFailure>,
+        #[serde(default)]
+        stop: bool,
+    },
+    Stop,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct ReportedFailure {
+    pub(crate) message: String,
+    pub(crate) file: Option<String>,
+    pub(crate) line: Option<u64>,
+    /// The faults that were healed because this failure left their blocks.
+    pub(crate) during: Vec<u64>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) id: u64,
+    #[serde(flatten)]
+    pub(crate) operation: Operation,
+}
+
+impl Operation {
+    /// Returns whether its answer needs the end of the run.
+    pub(crate) fn ends_run(&self) -> bool {
+        matches!(self, Operation::Verdict | Operation::Stop | Operation::End { stop: true, .. })
+    }
+}
