@@ -92,6 +92,8 @@ export interface Explanation {
   next_step: string | null;
   /** The broken invariant that precedes the violation, in the protocol's words. */
   invariant?: string;
+  /** The text of the line at which the user's own test has failed. */
+  source?: string;
   /** Sentences that qualify the result, such as that the run was interrupted. */
   notes: string[];
   anomaly: string | null;

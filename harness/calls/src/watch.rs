@@ -31,6 +31,9 @@ pub enum Order {
     Keep(u64, Ends),
     /// Removes the trap, and reports the call that gets this fate.
     Resolve(u64, Fate),
+    /// Resets the connections of these links at this share of their messages, until the step is resolved. Repeating
+    /// it only asks for the count.
+    Reset(u64, BTreeSet<Ends>, f64),
     /// Reports the counts, and begins new ones.
     TakeCounts,
     /// Reports the calls since the last such order.
@@ -66,6 +69,7 @@ pub struct Watch(Arc<Mutex<State>>);
 #[derive(Default)]
 pub(crate) struct State {
     traps: BTreeMap<u64, Armed>,
+    resetting: BTreeMap<u64, Resetting>,
     pub(crate) counts: Counts,
     /// `None` until it is first asked for.
     trace: Option<Vec<Caught>>,
@@ -81,6 +85,23 @@ struct Armed {
     resets: u64,
     caught: Option<Caught>,
     gate: Gate,
+}
+
+struct Resetting {
+    links: BTreeSet<Ends>,
+    share: f64,
+    messages: u64,
+    resets: u64,
+}
+
+impl Resetting {
+    /// Picks the first message, and then as many as keep the share.
+    fn picks(&mut self) -> bool {
+        let is_due = self.resets as f64 <= self.messages as f64 * self.share;
+        self.messages += 1;
+        self.resets += u64::from(is_due);
+        is_due
+    }
 }
 
 impl Armed {
@@ -108,6 +129,13 @@ impl Watch {
                 _ => state.resolve(*step, Fate::Pass),
             },
             Order::Resolve(step, fate) => state.resolve(*step, *fate),
+            Order::Reset(step, links, share) => {
+                let new = || Resetting { links: links.clone(), share: *share, messages: 0, resets: 0 };
+                Report {
+                    resets: state.resetting.entry(*step).or_insert_with(new).resets,
+                    ..Report::default()
+                }
+            }
             Order::TakeTrace => {
                 Report { trace: state.trace.replace(Vec::new()).unwrap_or_default(), ..Report::default() }
             }
@@ -138,6 +166,9 @@ impl State {
     }
 
     fn resolve(&mut self, step: u64, fate: Fate) -> Report {
+        if let Some(Resetting { resets, .. }) = self.resetting.remove(&step) {
+            return Report { resets, ..Report::default() };
+        }
         let Some(armed) = self.traps.remove(&step) else { return Report::default() };
         armed.gate.decide(fate);
         armed.report()
@@ -145,6 +176,9 @@ impl State {
 
     /// Returns whether a trap needs this connection to be opened again, and counts the reset if so.
     pub(crate) fn takes_reset(&mut self, connection: u64, ends: &Ends) -> bool {
+        if self.resetting.values_mut().any(|fault| fault.links.contains(ends) && fault.picks()) {
+            return true;
+        }
         let is_too_old = |armed: &&mut Armed| {
             armed.trap.point.prelude == Prelude::Reconnect
                 && connection < armed.first_new

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use machines::exit::Exit;
+use machines::exit::{Exit, with_code};
 use machines::output::print_error;
 use results::explanation::Explanation;
 use results::internal::Gap;
@@ -56,7 +56,9 @@ fn perform(args: &RunArgs, link: &Arc<TestLink>) -> Result<Stored, Stopped> {
     let backend = prepare(&mut plan, args.faults.is_some()).map_err(|(exit, error)| stopped(exit, &error))?;
     plan.drop_schedule();
     let role = Role::Command { is_quiet: true, is_verbose: args.verbose };
-    perform_stored(&plan, backend, role, &mut metrics).map_err(|error| stopped(exit_after(&error), &error))
+    let stored = perform_stored(&plan, backend, role, &mut metrics);
+    metrics.finish(stored.as_ref().map_or_else(exit_after, |stored| with_code(stored.results.exit_code)));
+    stored.map_err(|error| stopped(exit_after(&error), &error))
 }
 
 /// Tells the tests the result, and keeps the run only if anything has failed.

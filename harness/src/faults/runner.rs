@@ -497,7 +497,7 @@ impl FaultRunner {
                 self.processes.bring_down(id, nodes, &task).await
             }
             Mechanism::StopAndAlterFiles { task, may_crash, .. } => {
-                let injection = self.processes.bring_down(id, nodes, &task).await;
+                let injection = self.stop_and_alter_files(id, nodes, &task).await;
                 if may_crash {
                     let affected = self.processes.brought_down_by(id);
                     self.expected_crashes.begin(id, &affected, "its files were damaged", &CrashScope::Damage);

@@ -140,6 +140,11 @@ impl Step {
         self.among.as_ref().is_some_and(|place| !place.side.is_empty())
     }
 
+    /// In containers, such a step needs the agents that watch calls.
+    pub(crate) fn resets_between_places(&self) -> bool {
+        self.is_between_places() && self.fault.kind() == RESET
+    }
+
     /// Like [`Fault::is_named`], and `name` may end with a place.
     pub(crate) fn is_named(&self, name: &str) -> bool {
         let has_place = |it| {
@@ -232,7 +237,7 @@ impl Schedule {
     }
 
     pub(crate) fn watches_calls(&self) -> bool {
-        self.steps.iter().any(|step| step.call_point().is_some())
+        self.steps.iter().any(|step| step.call_point().is_some() || step.resets_between_places())
     }
 
     /// Returns the distinct classes of the standard faults, sorted.

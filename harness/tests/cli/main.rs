@@ -72,6 +72,7 @@ mod containers;
 mod data_loss;
 mod databases;
 mod documentation;
+mod driver;
 mod endpoints;
 mod evidence;
 mod explain;

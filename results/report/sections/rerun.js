@@ -35,7 +35,7 @@ function settings({plan, seed, context}) {
 
 /** @param {Run} data */
 export function rerunSection(data) {
-  if (typeof data.plan?.rerun !== "string") return null;
+  if (typeof data.plan?.rerun !== "string" || !data.plan.rerun) return null;
   const dependsOnTiming = data.seed && data.plan.backend !== "simulated" && ["violation", "not-recovered"].includes(data.explanation.outcome);
   return card("rerun", "Run it again", data.context?.frequency?.sentence, commandBox(data.plan.rerun),
     dependsOnTiming && el("p", {class: "small muted"}, "The same seed repeats the faults and the load, not the exact timing. You may need several attempts."),

@@ -124,6 +124,7 @@ export function topSection(data) {
     "Test": data.overview.promise,
     "Options": options(data),
     "Moment": moment(data),
+    "Line": found.source && el("code", {}, found.source),
     "Broken invariant": found.invariant,
     "Fault": found.fault_sentence,
     "Observed": observed(data),

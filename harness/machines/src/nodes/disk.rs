@@ -13,7 +13,7 @@ use super::node::{Answer, FileTask};
 pub(super) const NO_DISK: &str =
     "the data directory is not on a simulated disk; request disk faults when starting the run";
 
-const NEVER_WRITTEN: &str = "the server has never written to its data directory, so disk faults cannot affect it; configure \
+pub(super) const NEVER_WRITTEN: &str = "the server has never written to its data directory, so disk faults cannot affect it; configure \
      it to store its data there";
 
 /// The options for a node's simulated disk.

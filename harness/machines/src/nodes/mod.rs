@@ -45,3 +45,7 @@ pub use disk::DiskOptions;
 pub use local::{LocalNode, LocalNodeConfig, OnCrash};
 pub use node::{Answer, Incoming, Limits, Node, NodeError, NodeLoss, ServerState, Task};
 pub use process::{Crashed, ProcessError};
+
+/// The reasons with which a node declines a power failure only because its server has written no file.
+#[doc(hidden)]
+pub const NEVER_WRITTEN: [&str; 2] = [disk::NEVER_WRITTEN, volume_disk::NEVER_WRITTEN];

@@ -16,7 +16,7 @@ use super::disk::fail_power;
 use super::node::{Answer, MemberTask, Node, NodeError, Task};
 use super::proc_scan::ProcessInfo;
 
-const NEVER_WRITTEN: &str =
+pub(super) const NEVER_WRITTEN: &str =
     "the container has written nothing to its volumes during the run, so a power failure would lose nothing";
 /// Why an engine can have no simulated disks.
 pub(crate) const NO_PROPAGATION: &str = "the engine does not pass mounts from one container to another, which a \

@@ -63,6 +63,19 @@ impl FaultRunner {
         self.call_points.links.get_or_init(|| links);
     }
 
+    /// A container that has just started again serves before its new agent watches.
+    pub(super) async fn await_watching_agents(&self, step: &Step) {
+        let has_agents = self.cluster.adapter().capabilities().attachment.is_some();
+        if has_agents && (step.call_point().is_some() || step.resets_between_places()) {
+            // After a failure, the step sees no call, and says so.
+            let _ = self
+                .link_faults
+                .links
+                .watch_calls(&self.call_points.watch, self.call_links().between_roles())
+                .await;
+        }
+    }
+
     pub(super) fn call_links(&self) -> &CallLinks {
         self.call_points.links.get_or_init(CallLinks::default)
     }

@@ -5,10 +5,11 @@
 
 mod rules;
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use calls::{Ends, Fate, Order};
 use machines::nodes::Cluster;
 use machines::nodes::links::{LinkCheck, Links};
 use network::{Conditions, ConnectionCounts, Partition, client_name};
@@ -26,13 +27,21 @@ use rules::{Cut, Degradation};
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A fault waits at least this long for traffic, because clients pause after the errors of earlier faults.
 const MIN_WAIT: Duration = Duration::from_secs(2);
+
+/// What applies a step's fault to the connections between nodes.
+#[derive(Clone)]
+enum Carrier {
+    Switch,
+    /// Those that watch the calls of containers, with their order.
+    Agents(Order),
+}
+
 pub(super) struct ConnectionFaults {
     proxy: Arc<Proxy>,
     links: Arc<dyn Links>,
     names: Vec<String>,
     roles: Vec<Role>,
-    /// The steps whose faults the switch has.
-    between_roles: Mutex<BTreeSet<u64>>,
+    between_roles: Mutex<BTreeMap<u64, Carrier>>,
 }
 
 impl ConnectionFaults {
@@ -66,10 +75,18 @@ impl ConnectionFaults {
         watchers: &Watchers,
     ) -> Injection {
         let rule = Degradation::new(step, conditions, ends, &self.names);
-        if let Some(fault) = rule.in_switch(self.links_between_roles(step, ends), step.seed())
-            && self.links.break_connections(step.id, fault)
-        {
-            self.between_roles.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id);
+        if let Some(fault) = rule.in_switch(self.links_between_roles(step, ends), step.seed()) {
+            let ends = |&(caller, callee): &(usize, usize)| Ends {
+                caller: self.names[caller].clone(),
+                callee: self.names[callee].clone(),
+            };
+            let order = Order::Reset(step.id, fault.links.iter().map(ends).collect(), fault.share);
+            if self.links.break_connections(step.id, fault) {
+                self.between_roles().insert(step.id, Carrier::Switch);
+            } else if step.resets_between_places() {
+                self.between_roles().insert(step.id, Carrier::Agents(order.clone()));
+                self.links.order_calls(&order).await;
+            }
         }
         self.begin(step, Arc::new(rule), stop, watchers).await
     }
@@ -129,7 +146,7 @@ impl ConnectionFaults {
             // Traffic can arrive until the rule is gone, so only healing gives the final count.
             let (effects, between_roles) = match is_over {
                 true => self.heal(step.id).await,
-                false => (self.proxy.effects(step.id), self.links.broken_connections(step.id)),
+                false => (self.proxy.effects(step.id), self.broken_between_roles(step.id).await),
             };
             if !effects.counts.is_empty() || !between_roles.is_empty() {
                 return Injection::Installed(self.evidence(&effects, &between_roles));
@@ -146,15 +163,36 @@ impl ConnectionFaults {
         Healing::done(self.evidence(&effects, &between_roles))
     }
 
+    fn between_roles(&self) -> MutexGuard<'_, BTreeMap<u64, Carrier>> {
+        self.between_roles.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn ask_agents(&self, order: &Order) -> ConnectionCounts {
+        let resets: u64 = self.links.order_calls(order).await.iter().map(|report| report.resets).sum();
+        ConnectionCounts::from_iter((resets > 0).then_some(("connections_reset", resets)))
+    }
+
+    async fn broken_between_roles(&self, id: u64) -> ConnectionCounts {
+        let carrier = self.between_roles().get(&id).cloned();
+        match carrier {
+            Some(Carrier::Agents(order)) => self.ask_agents(&order).await,
+            _ => self.links.broken_connections(id),
+        }
+    }
+
     async fn heal(&self, id: u64) -> (Effects, ConnectionCounts) {
-        self.between_roles.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
-        let between_roles = self.links.heal_connections(id);
+        let carrier = self.between_roles().remove(&id);
+        let between_roles = match carrier {
+            Some(Carrier::Agents(_)) => self.ask_agents(&Order::Resolve(id, Fate::Pass)).await,
+            _ => self.links.heal_connections(id),
+        };
         (self.proxy.heal(id).await, between_roles)
     }
 
     pub(super) async fn end_all(&self) {
-        for id in std::mem::take(&mut *self.between_roles.lock().unwrap_or_else(PoisonError::into_inner)) {
-            self.links.heal_connections(id);
+        let steps = Vec::from_iter(self.between_roles().keys().copied());
+        for id in steps {
+            self.heal(id).await;
         }
         self.proxy.heal_all().await;
     }

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use machines::nodes::{NEVER_WRITTEN, Task};
 use network::{CLIENTS, Partition};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::FaultRunner;
+use super::outcome::Injection;
 use super::watchers::{Problem, StepState};
 use crate::faults::{Fault, Step};
 
@@ -63,7 +65,10 @@ impl FaultRunner {
             runtime.spawn(heal_after_length(demanded.clone(), step.clone()));
         }
         let runner = Arc::clone(self);
-        let performed = runtime.spawn(async move { runner.run_step(step, Duration::ZERO, stopped).await });
+        let performed = runtime.spawn(async move {
+            runner.await_watching_agents(&step).await;
+            runner.run_step(step, Duration::ZERO, stopped).await
+        });
         let runner = Arc::clone(self);
         runtime.spawn(async move {
             if let Err(error) = performed.await {
@@ -72,6 +77,18 @@ impl FaultRunner {
             runner.watchers.note_end(id);
         });
         demanded
+    }
+
+    /// A schedule skips the power failure of a server without files, since that tests no disk. A caller's test is about
+    /// its data, which such a server loses with its memory.
+    pub(super) async fn stop_and_alter_files(&self, id: u64, nodes: &[String], task: &Task) -> Injection {
+        let injection = self.processes.bring_down(id, nodes, task).await;
+        let has_no_files =
+            matches!(&injection, Injection::Skipped(reason) if NEVER_WRITTEN.contains(&reason.as_str()));
+        if has_no_files && self.watchers.has(id) && matches!(task, Task::PowerFailure(_)) {
+            return self.processes.bring_down(id, nodes, &Task::Kill).await;
+        }
+        injection
     }
 
     /// Extends a fault on all links of a role to the connections of the outside client. The proxy also repeats a

@@ -15,6 +15,7 @@
 //! | `shared_servers`, `secrets` | the data of built-in clients in running containers; what a run masks |
 //! | `disks` | a power failure keeps what it keeps on local nodes |
 //! | `calls` | faults at the calls between containers |
+//! | `driven` | a project that a user's test drives |
 //! | `jobs` | workers that report their jobs |
 //! | `sidecars` | their security options, and their restarts |
 //! | `reported` | the projects that once got a wrong result, from files outside the repository |
@@ -25,6 +26,7 @@ mod awkward;
 mod calls;
 mod commands;
 mod disks;
+mod driven;
 mod endings;
 mod engine;
 mod findings;

@@ -1,98 +1,18 @@
 //! `stormglass drive`, through its protocol. The libraries have their own tests in `harness/testing`.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, ChildStdout, Stdio};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use crate::program::{LIMIT, TestDir, finish, stormglass};
+use crate::driver::{Driver, reply};
+use crate::program::{LIMIT, finish, stormglass};
 use crate::verdicts::dir_with_redis;
 
 /// `api` passes its connections on to `db`.
 const SERVICE: &str = "role.db.target = 'redis'
 role.cache.target = 'redis'
 role.api = { command = 'socat', args = ['TCP-LISTEN:80,fork,reuseaddr', 'TCP:{{ roles.db.address }}'], port = 80 }";
-
-struct Driver {
-    child: Child,
-    answers: BufReader<ChildStdout>,
-}
-
-impl Driver {
-    fn spawn(dir: &TestDir, line: &str) -> Self {
-        let mut command = stormglass(["drive"].into_iter().chain(line.split(' ')));
-        command.arg("--out").arg(dir.out()).current_dir(dir.path());
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        Driver { answers: BufReader::new(child.stdout.take().unwrap()), child }
-    }
-
-    fn in_test(dir: &TestDir, line: &str) -> Self {
-        let mut driver = Self::spawn(dir, line);
-        driver.result(json!({"op": "start", "protocol": 1}));
-        driver.result(json!({"op": "begin", "name": "first"}));
-        driver
-    }
-
-    fn send(&mut self, line: &str) -> Json {
-        writeln!(self.child.stdin.as_ref().unwrap(), "{line}").unwrap();
-        let mut answer = String::new();
-        self.answers.read_line(&mut answer).unwrap();
-        answer.parse().unwrap()
-    }
-
-    #[track_caller]
-    fn result(&mut self, mut request: Json) -> Json {
-        request["id"] = json!(1);
-        let mut answer = self.send(&request.to_string());
-        assert!(answer["error"].is_null(), "{request}: {answer}");
-        answer["result"].take()
-    }
-
-    #[track_caller]
-    fn assert_refuses(&mut self, mut request: Json, reason: &str) {
-        request["id"] = json!(1);
-        let answer = self.send(&request.to_string());
-        assert!(answer["error"].as_str().is_some_and(|error| error.contains(reason)), "{request}: {answer}");
-    }
-
-    fn inject(&mut self, fault: &str) -> Json {
-        self.result(json!({"op": "inject", "fault": fault}))
-    }
-
-    fn heal(&mut self) {
-        self.result(json!({"op": "heal"}));
-    }
-
-    /// Sends a Redis command of one word or more on a new connection.
-    fn request(&mut self, name: &str, command: &str) -> TcpStream {
-        let entrance = self.result(json!({"op": "address", "name": name}));
-        let mut stream = TcpStream::connect(entrance["address"].as_str().unwrap()).unwrap();
-        let words = Vec::from_iter(command.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())));
-        stream.write_all(format!("*{}\r\n{}", words.len(), words.concat()).as_bytes()).unwrap();
-        stream
-    }
-
-    fn ask(&mut self, name: &str, command: &str) -> String {
-        reply(&self.request(name, command), LIMIT)
-    }
-}
-
-impl Drop for Driver {
-    fn drop(&mut self) {
-        self.child.wait().unwrap();
-    }
-}
-
-/// It is empty after an error.
-fn reply(stream: &TcpStream, limit: Duration) -> String {
-    stream.set_read_timeout(Some(limit)).unwrap();
-    let mut line = String::new();
-    let _ = BufReader::new(stream).read_line(&mut line);
-    line.trim().to_owned()
-}
 
 fn results(outcome: &Json) -> Json {
     let report = Path::new(outcome["report"].as_str().unwrap());
@@ -156,12 +76,14 @@ fn each_test_of_a_shared_run_is_judged_alone() {
     driver.ask("", "INCR a");
     let wipe = driver.inject("wipe")["fault"].clone();
     driver.result(json!({"op": "heal", "fault": wipe, "aborted": true}));
-    let failure = json!({"message": "0 != 1", "file": file, "line": 2, "during": [wipe]});
+    let failure =
+        json!({"message": "no stock at redis://:hunter2@db", "file": file, "line": 2, "during": [wipe]});
     let first = driver.result(json!({"op": "end", "failure": failure}));
     assert_eq!((&first["active"], &first["verdict"]), (&json!(["wipe"]), &json!("invalid")));
     let explanation = &results(&first)["explanation"];
     assert_eq!(explanation["title"], "first failed at test_a.py:2");
-    assert_eq!(explanation["extent"], "Line 2: assert stock == 1");
+    assert_eq!(explanation["source"], "assert stock == 1");
+    assert!(!explanation.to_string().contains("hunter2"));
     let excerpt = Path::new(first["report"].as_str().unwrap()).parent().unwrap();
     finish(stormglass(["check", excerpt.to_str().unwrap()])).with_code(1);
 
@@ -184,7 +106,7 @@ fn a_background_workload_fails_the_test_only_if_data_is_lost() {
     let Some(dir) = dir_with_redis() else { return };
     for (fsync, verdict) in [("always", "valid"), ("snapshots", "invalid")] {
         let mut driver = Driver::in_test(&dir, &format!("redis -w set --opt appendfsync={fsync}"));
-        driver.inject("kill");
+        driver.inject("disk:lose-unsynced");
         let outcome = driver.result(json!({"op": "end", "stop": true}));
         assert_eq!(
             (&outcome["verdict"], &outcome["passed"]),

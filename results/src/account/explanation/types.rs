@@ -61,6 +61,9 @@ pub struct Explanation {
     /// A sentence about the invariant that the servers broke before the violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invariant: Option<String>,
+    /// The text of the line at which the user's own test has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) source: Option<String>,
     /// The messages and decisions that led to the violation, if the run recorded them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cause: Vec<String>,

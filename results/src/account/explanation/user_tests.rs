@@ -49,8 +49,7 @@ fn describe_failure(name: &str, failure: &TestFailure, explanation: &mut Explana
         true => "The output of the test has its message.".to_owned(),
         false => clean(&message, MAX_MESSAGE_BYTES),
     };
-    let source = failure.line.zip(failure.source.as_ref());
-    explanation.extent = source.map(|(line, text)| clean(&format!("Line {line}: {text}"), MAX_TITLE_BYTES));
+    explanation.source = failure.source.as_ref().map(|text| clean(text, MAX_TITLE_BYTES));
     if !failure.faults.is_empty() {
         explanation.notes.insert(0, sentence(&format!("Active at the failure: {}", list(&failure.faults))));
     }

@@ -29,6 +29,7 @@ impl FullSummary<'_> {
             let log = fenced("text", &visible_lines(&explanation.log_tail.join("\n")));
             let _ = writeln!(out, "The end of the {}:\n\n{log}", explanation.log_name());
         }
+        item(&mut out, "Line", explanation.source.clone());
         item(&mut out, "Broken invariant", explanation.invariant.clone());
         item(&mut out, "When", self.when(&explanation));
         item(&mut out, "Fault", explanation.fault_sentence.clone());

@@ -134,6 +134,7 @@ impl FullSummary<'_> {
         self.write_verdict(&mut screen);
         write_explanation(&mut screen, explanation, promise::sentence(self.results));
         self.write_other_cases(&mut screen, explanation);
+        screen.row("line", explanation.source.clone(), 3);
         screen.row("cause", explanation.invariant.clone(), 3);
         screen.row("when", self.when(explanation), 2);
         screen.row("fault", explanation.fault_sentence.clone(), 20);

@@ -13,7 +13,7 @@ const BETWEEN_SERVERS: &str = "it cuts links between servers, and with --endpoin
     network:cut@primaries or a `command` fault";
 
 const NEEDS_SWITCH: &str = "between two places it needs local nodes; use `partition` or `network:delay`, or with \
-    --compose, aim `reset` or `late` at one call with the trigger `before:call`";
+    --compose, `network:reset`, or `network:late` at the trigger `before:call`";
 
 /// Returns whether the proxy injects this fault. It then needs only one server.
 pub(super) fn uses_proxy(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> bool {
@@ -80,8 +80,9 @@ pub(super) fn validate_spec(spec: &FaultSpec, cluster: &ClusterInfo<'_>) -> Resu
 pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result<(), PlanError> {
     for step in schedule.steps.iter().filter(|step| step.fault.is_standard()) {
         let fault = &step.fault;
-        let needs_switch =
-            step.is_between_places() && fault.acts_on_connections() && !step.acts_on_one_call();
+        let suits_agents = step.acts_on_one_call()
+            || step.resets_between_places() && cluster.backend().sees_calls_between_roles();
+        let needs_switch = step.is_between_places() && fault.acts_on_connections() && !suits_agents;
         let problem = match cluster.backend().has_proxy() {
             true if step.is_between_places() => Some(BETWEEN_SERVERS.to_owned()),
             false if needs_switch && !cluster.backend().has_local_processes() => {

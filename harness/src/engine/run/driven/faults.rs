@@ -7,8 +7,8 @@ use results::run_results::Recovery;
 use serde_json::{Value as Json, json};
 
 use super::{Refusal, Session, refuse};
-use crate::faults::Step;
 use crate::faults::runner::{Demanded, Problem, StepState};
+use crate::faults::{FaultClass, Step};
 
 /// Each injection and healing takes time in proportion to this.
 const MAX_ACTIVE: usize = 100;
@@ -21,6 +21,7 @@ pub(super) struct TestFault {
     pub(super) step: Demanded,
     has_length: bool,
     has_trigger: bool,
+    class: FaultClass,
     /// Whether the test knows how it has ended.
     is_settled: bool,
     /// When an error left its block, if it was still in force then.
@@ -59,12 +60,13 @@ impl Session<'_> {
         let number = self.state.borrow().faults.len() as u64;
         let id = self.state.borrow().next_fault;
         let step = Step { id, ..self.plan.step_for_test(self.driven, entry, trigger, number)? };
-        let class = step.fault.class().name();
+        let class = step.fault.class();
         let fault = TestFault {
             id,
             text: when.map_or_else(|| entry.to_owned(), |when| format!("{entry} {when}")),
             has_length: step.full_length,
             has_trigger: when.is_some(),
+            class,
             step: self.runner.demand(step, self.fault_runtime),
             is_settled: false,
             aborted_at: None,
@@ -81,7 +83,7 @@ impl Session<'_> {
             self.state.borrow_mut().faults.retain(|other| other.id != id);
             return refuse(complaint);
         }
-        self.driven.link.notes().classes.insert(class);
+        self.driven.link.notes().classes.insert(class.name());
         Ok(json!({"fault": id, "nodes": begun.nodes, "evidence": begun.evidence}))
     }
 
@@ -103,7 +105,15 @@ impl Session<'_> {
             if fault.has_length && has_begun {
                 fault.step.ended().await;
             }
-            fault.complaint(&fault.step.heal().await)
+            let state = fault.step.heal().await;
+            // Only its restart policy heals a crash, and another fault may keep the process from starting.
+            if fault.class == FaultClass::Crash
+                && !self.has_active_fault()
+                && let Some(reason) = self.runner.restarts.await_stable(&[], self.plan.recovery_limit).await
+            {
+                return Some(format!("the fault `{}` was not healed: {reason}", fault.text));
+            }
+            fault.complaint(&state)
         };
         let complaints = futures_all(self.settle(id).into_iter().map(heal)).await;
         complaints.into_iter().flatten().next().map_or(Ok(json!({})), refuse)

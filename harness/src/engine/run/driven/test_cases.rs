@@ -9,8 +9,9 @@ use results::text::shorten;
 use serde_json::{Value as Json, json};
 use tokio::time::{sleep, timeout};
 
-use super::excerpt::Excerpt;
+use super::excerpt::{Excerpt, secrets};
 use super::{Refusal, Session, refuse};
+use crate::engine::secrets::mask_urls;
 use crate::engine::test_link::outcome::FaultsOfTest;
 use crate::engine::test_link::protocol::ReportedFailure;
 use crate::faults::runner::record_event;
@@ -38,7 +39,7 @@ impl Session<'_> {
                 other.name
             ));
         }
-        let name = shorten(name, MAX_NAME_CHARS);
+        let name = shorten(&secrets(self.plan).mask(name), MAX_NAME_CHARS);
         self.state.borrow_mut().test =
             Some(Running { name: name.clone(), began: self.recorder.now(), excerpt: None });
         self.end_faults().await;
@@ -86,13 +87,15 @@ impl Session<'_> {
             let group = if is_active { &mut faults.active } else { &mut faults.healed };
             group.push(fault.text.clone());
         }
-        let unverified = self.end_faults().await;
+        let secrets = secrets(self.plan);
+        let stored = |text: &str, most: usize| shorten(&mask_urls(&secrets.mask(text)), most);
+        let unverified = self.end_faults().await.iter().map(|text| stored(text, MAX_MESSAGE_CHARS)).collect();
         self.await_last_words().await;
         let failure = reported.map(|reported| TestFailure {
-            message: shorten(&reported.message, MAX_MESSAGE_CHARS),
+            message: stored(&reported.message, MAX_MESSAGE_CHARS),
             file: reported.file.as_deref().map(shown_path),
             line: reported.line,
-            source: source_line(reported),
+            source: source_line(reported).map(|line| stored(&line, MAX_NAME_CHARS)),
             time,
             faults: faults.active.clone(),
         });
@@ -135,5 +138,5 @@ fn source_line(failure: &ReportedFailure) -> Option<String> {
     let path = failure.file.as_deref().map(Path::new).filter(|path| path.is_file())?;
     let text = targets::user_file::read_text(path, MAX_SOURCE_MIB).ok()?;
     let line = text.lines().nth(usize::try_from(failure.line?).ok()?.checked_sub(1)?)?;
-    Some(shorten(line.trim(), MAX_NAME_CHARS))
+    Some(line.trim().to_owned())
 }
