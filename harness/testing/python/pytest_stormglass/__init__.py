@@ -1,0 +1,39 @@
+"""Injects faults from pytest. Tests need these names only for annotations and `pytest.raises`.
+
+    @pytest.mark.stormglass("redis")
+    def test_a_silent_cache_times_out(storm: Storm) -> None:
+        cache = Cache(storm.url())
+        with storm.fault("pause"), pytest.raises(TimeoutError):
+            cache.get("price")
+
+| module | purpose |
+|---|---|
+| `storm` | what a test calls; start here |
+| `faults` | a fault as a block and as a handle |
+| `answers` | the values that calls return |
+| `waiting` | `eventually` |
+| `plugin` | the fixtures, and the sharing of deployments |
+| `marker` | turns the marker into a command line |
+| `judging` | merges pytest's result of a test with that of Stormglass |
+| `deployment` | the start, the tests and the stop of one system |
+| `link` | the process `stormglass drive` and its pipes |
+
+The package is not called `stormglass`, because projects have copies of the client helper under that name.
+"""
+
+from .answers import Endpoint, Sentinel, Verdict
+from .faults import AsyncFault, Fault, FaultBlock
+from .link import StormglassError
+from .storm import AsyncStorm, Storm
+
+__all__ = [
+    "AsyncFault",
+    "AsyncStorm",
+    "Endpoint",
+    "Fault",
+    "FaultBlock",
+    "Sentinel",
+    "Storm",
+    "StormglassError",
+    "Verdict",
+]

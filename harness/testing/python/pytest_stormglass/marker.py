@@ -1,0 +1,103 @@
+"""Turns the marker `stormglass` into a command line."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from .link import StormglassError
+
+__tracebackhide__ = True
+
+# From the narrowest to the widest.
+SCOPES = ("function", "class", "module", "session")
+EXAMPLE = '@pytest.mark.stormglass("redis")'
+KEYWORDS: dict[str, tuple[tuple[type, ...], str]] = {
+    "target": ((str, os.PathLike), "a name or a path"),
+    "scope": ((str,), "a string"),
+    "workload": ((str, os.PathLike), "a name or a path"),
+    "nodes": ((int,), "a number"),
+    "faults": ((str, list, tuple), "a string or a list"),
+    "options": ((Mapping,), "a dict"),
+    "out": ((str, os.PathLike), "a path"),
+    "keep": ((bool,), "True or False"),
+    "args": ((list, tuple), "a list"),
+}
+
+
+@dataclass(frozen=True)
+class Marker:
+    """Tests with equal markers share a deployment within the scope."""
+
+    arguments: tuple[str, ...]
+    scope: str
+    has_workload: bool
+
+
+def read_marker(test: pytest.Item) -> Marker:
+    if getattr(pytest, "version_tuple", ())[:2] < (7, 2):
+        raise StormglassError(f"the marker needs pytest 7.2 or later, and this is {pytest.__version__}; upgrade it")
+    given = _keywords(test)
+    scope = given.get("scope", "function")
+    if scope not in SCOPES:
+        raise StormglassError(f"unknown scope `{scope}`; expected one of: {', '.join(SCOPES)}")
+    arguments = [_locate(given["target"], test)]
+    if "workload" in given:
+        arguments.append(f"--workload={_locate(given['workload'], test)}")
+    if "nodes" in given:
+        arguments.append(f"--nodes={given['nodes']}")
+    if faults := given.get("faults"):
+        listed = faults if isinstance(faults, str) else ",".join(faults)
+        arguments.append(f"--faults={listed}")
+    for name, value in sorted(given.get("options", {}).items()):
+        text = str(value).lower() if isinstance(value, bool) else value
+        arguments.append(f"--opt={name}={text}")
+    if "out" in given:
+        arguments.append(f"--out={os.fspath(given['out'])}")
+    if given.get("keep"):
+        arguments.append("--keep")
+    arguments.extend(map(str, given.get("args", ())))
+    return Marker(tuple(arguments), scope, has_workload="workload" in given)
+
+
+def _keywords(test: pytest.Item) -> dict[str, Any]:
+    mark = test.get_closest_marker("stormglass")
+    if mark is None:
+        raise StormglassError(f"{test.name} has no target; add a marker such as {EXAMPLE}")
+    given = {name: value for name, value in mark.kwargs.items() if value is not None}
+    targets = [*mark.args, given["target"]] if "target" in given else mark.args
+    if len(targets) != 1:
+        raise StormglassError(f"the marker needs exactly one target, as in {EXAMPLE}")
+    given["target"] = targets[0]
+    for name, value in given.items():
+        if name not in KEYWORDS:
+            raise StormglassError(f"the marker has no keyword `{name}`; expected one of: {', '.join(KEYWORDS)}")
+        types, expected = KEYWORDS[name]
+        if not isinstance(value, types):
+            raise StormglassError(f"the marker's `{name}` must be {expected}, not {type(value).__name__}")
+    return given
+
+
+def _locate(name: str | os.PathLike[str], test: pytest.Item) -> str:
+    """Makes a path absolute, so that it does not matter where pytest was started."""
+    # This is the rule of the command line: a directory called `redis` does not hide the built-in target.
+    if isinstance(name, str):
+        is_path = "/" in name or name in (".", "..") or name.endswith((".toml", ".yaml", ".yml"))
+        if not is_path:
+            return name
+    bases = (test.path.parent, test.config.rootpath)
+    candidates = list(dict.fromkeys(os.path.abspath(base / name) for base in bases))
+    found = [path for path in candidates if os.path.exists(path)]
+    if not found:
+        raise StormglassError(f"cannot find `{name}`; looked for {' and '.join(candidates)}")
+    if not Path(found[0]).samefile(found[-1]):
+        raise StormglassError(
+            f"`{name}` is ambiguous, because both {' and '.join(found)} exist; "
+            f'give an absolute path, such as Path(__file__).parent / "{name}"'
+        )
+    return found[0]

@@ -1,0 +1,159 @@
+"""The fixtures, and the sharing of deployments."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Generator, Iterator
+from typing import Any, TypeVar, cast
+
+import pytest
+
+from .deployment import Deployment
+from .judging import Judging, RunningTest
+from .link import StormglassError
+from .marker import KEYWORDS, SCOPES, Marker, read_marker
+from .storm import Storm
+
+__tracebackhide__ = True
+
+T = TypeVar("T")
+
+SHARED_FIXTURES = ("class_storm", "module_storm", "session_storm")
+
+
+class Deployments:
+    """Those of this process. Each worker of pytest-xdist has its own."""
+
+    #: pytest does not tell a fixture of a wider scope which test it is set up for.
+    current_test: pytest.Item
+
+    def __init__(self) -> None:
+        self._running: dict[tuple[object, Marker], Deployment] = {}
+
+    def get(self, test: pytest.Item, marker: Marker) -> Deployment:
+        owner = _owner(test, marker.scope)
+        key = (owner, marker)
+        if key not in self._running:
+            # A worker can outlive a runner that was killed.
+            watch = [os.getppid()] if hasattr(test.config, "workerinput") else []
+            self._running[key] = Deployment(marker.arguments, test.config.rootpath, watch)
+            # Finalizers run in reverse order, so the fixtures that use the deployment end before it.
+            owner.addfinalizer(lambda: _stop(self._running.pop(key)))
+        self._running[key].await_start()
+        return self._running[key]
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any, None]:
+        self.current_test = item
+        yield
+
+    def pytest_keyboard_interrupt(self) -> None:
+        for deployment in self._running.values():
+            deployment.abandon()
+
+    def pytest_unconfigure(self) -> None:
+        # Ctrl-C during a teardown skips finalizers, and a caller of `pytest.main` lives on.
+        for deployment in self._running.values():
+            deployment.link.close()
+
+
+def _plugin(request: pytest.FixtureRequest, kind: type[T]) -> T:
+    """pytest 6 has no `Config.stash`, and installing the wheel must not break the other tests of its users."""
+    return cast(T, request.config.pluginmanager.get_plugin(f"stormglass-{kind.__name__}"))
+
+
+def _owner(test: pytest.Item, scope: str) -> pytest.Item | pytest.Collector:
+    parents = {
+        "class": test.getparent(pytest.Class),
+        "module": test.getparent(pytest.Module),
+        "session": test.session,
+    }
+    return parents.get(scope) or test
+
+
+def _stop(deployment: Deployment) -> None:
+    outcome = deployment.stop()
+    if outcome and not outcome["passed"]:
+        pytest.fail(f"the final check of the deployment has failed\n{outcome['text']}", pytrace=False)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers",
+        f"stormglass({', '.join(KEYWORDS)}): start a built-in target, a target file or a Compose project for the "
+        "fixture `storm`. With the scope class, module or session, tests with equal markers share it.",
+    )
+    for kind in (Deployments, Judging):
+        config.pluginmanager.register(kind(), f"stormglass-{kind.__name__}")
+
+
+def _begin(request: pytest.FixtureRequest) -> Storm:
+    test = request.node
+    marker = read_marker(test)
+    deployment = _plugin(request, Deployments).get(test, marker)
+    for name in SHARED_FIXTURES:
+        if name in request.fixturenames and request.getfixturevalue(name)._deployment is not deployment:
+            raise StormglassError(
+                f"`{name}` has the deployment of an earlier test with another marker; "
+                "give both tests the same marker, or use a fixture of a narrower scope"
+            )
+    deployment.begin(test.nodeid)
+    # Only the stop checks a workload. Without one, the servers stay for the teardown of the user's fixtures.
+    stops = marker.has_workload and _owner(test, marker.scope) is test
+    _plugin(request, Judging).running = RunningTest(test, deployment, stops_deployment=stops)
+    return Storm(deployment)
+
+
+def _share(request: pytest.FixtureRequest) -> Storm:
+    deployments = _plugin(request, Deployments)
+    test = deployments.current_test
+    marker = read_marker(test)
+    if SCOPES.index(marker.scope) < SCOPES.index(request.scope):
+        raise StormglassError(
+            f'`{request.fixturename}` would outlive the deployment of {test.name}; set scope="{request.scope}" '
+            "in its marker"
+        )
+    return Storm(deployments.get(test, marker))
+
+
+def _plainly(make: Callable[[pytest.FixtureRequest], Storm], request: pytest.FixtureRequest) -> Storm:
+    """No line of the user's is on the stack during set-up, so a traceback would show only pytest."""
+    try:
+        return make(request)
+    except StormglassError as error:
+        reason = str(error)
+    pytest.fail(reason, pytrace=False)
+
+
+@pytest.fixture(autouse=True)
+def _stormglass(request: pytest.FixtureRequest) -> Iterator[Storm | None]:
+    """Also judges a test that reaches the servers only through a fixture of a wider scope."""
+    is_marked = request.node.get_closest_marker("stormglass") is not None
+    shares = any(name in request.fixturenames for name in SHARED_FIXTURES)
+    yield _plainly(_begin, request) if is_marked or shares else None
+    # With --setup-only, no report has ended the test.
+    _plugin(request, Judging).running = None
+
+
+@pytest.fixture
+def storm(request: pytest.FixtureRequest, _stormglass: Storm | None) -> Storm:
+    """The system that the marker `stormglass` names, ready and without faults."""
+    return _stormglass or _plainly(_begin, request)
+
+
+@pytest.fixture(scope="class")
+def class_storm(request: pytest.FixtureRequest) -> Storm:
+    """The shared deployment, for fixtures with the scope `class`."""
+    return _plainly(_share, request)
+
+
+@pytest.fixture(scope="module")
+def module_storm(request: pytest.FixtureRequest) -> Storm:
+    """The shared deployment, for fixtures with the scope `module`."""
+    return _plainly(_share, request)
+
+
+@pytest.fixture(scope="session")
+def session_storm(request: pytest.FixtureRequest) -> Storm:
+    """The shared deployment, for fixtures with the scope `session`."""
+    return _plainly(_share, request)

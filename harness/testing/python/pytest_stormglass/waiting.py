@@ -1,0 +1,96 @@
+"""Repeats a check until it holds."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import time
+from collections.abc import Awaitable, Callable
+from typing import TypeVar, Union, cast
+
+__tracebackhide__ = True
+
+T = TypeVar("T")
+# Python 3.9 cannot evaluate `|` on types.
+Errors = Union[type[Exception], tuple[type[Exception], ...]]  # noqa: UP007
+
+POLL_SECONDS = 0.05
+# An attempt that begins near the deadline still gets the time to say what is wrong.
+MIN_ATTEMPT_SECONDS = 1
+
+
+class _Attempts:
+    def __init__(self, within: float, ignoring: Errors) -> None:
+        if not isinstance(within, (int, float)) or not within >= 0:
+            raise ValueError(f"`within` is {within!r}; expected a number of seconds")
+        self._within = within
+        self._deadline = time.monotonic() + within
+        self._ignoring = ignoring
+
+    def seconds_left(self) -> float:
+        return self._deadline - time.monotonic()
+
+    def failure(self, last: str) -> AssertionError:
+        return AssertionError(f"the check did not return a true value within {self._within:g} s; {last}")
+
+    def tolerate_value(self, value: object) -> None:
+        if self.seconds_left() <= 0:
+            raise self.failure(f"it last returned {value!r}")
+
+    def tolerate_error(self, error: Exception) -> None:
+        if not isinstance(error, (AssertionError, self._ignoring)):
+            raise error
+        if self.seconds_left() <= 0:
+            raise self.failure(f"it last raised {error!r}") from error
+
+
+def eventually(check: Callable[[], T | None], *, within: float = 30, ignoring: Errors = ()) -> T:
+    """Calls `check` until it returns a true value, and returns that. Fails after `within` seconds.
+
+    An `AssertionError` and the exceptions in `ignoring` count as a false value.
+    """
+    attempts = _Attempts(within, ignoring)
+    while True:
+        try:
+            value = check()
+        except Exception as error:  # noqa: BLE001
+            attempts.tolerate_error(error)
+        else:
+            # A coroutine is true, so the test would pass without running the check.
+            if inspect.isawaitable(value):
+                if inspect.iscoroutine(value):
+                    value.close()
+                raise TypeError("the check is async; use `await storm.aio.eventually(...)`")
+            if value:
+                return value
+            attempts.tolerate_value(value)
+        time.sleep(POLL_SECONDS)
+
+
+async def eventually_async(
+    check: Callable[[], Awaitable[T | None] | T | None], *, within: float = 30, ignoring: Errors = ()
+) -> T:
+    """Like `Storm.eventually`. The check may be async, and is cancelled if it hangs past the deadline."""
+
+    async def call() -> object:
+        value = check()
+        return await value if inspect.isawaitable(value) else value
+
+    attempts = _Attempts(within, ignoring)
+    while True:
+        attempt = asyncio.create_task(call())
+        try:
+            done, _ = await asyncio.wait([attempt], timeout=max(attempts.seconds_left(), MIN_ATTEMPT_SECONDS))
+        finally:
+            attempt.cancel()
+        if not done:
+            raise attempts.failure("its last call did not return")
+        try:
+            value = attempt.result()
+        except Exception as error:  # noqa: BLE001
+            attempts.tolerate_error(error)
+        else:
+            if value:
+                return cast(T, value)
+            attempts.tolerate_value(value)
+        await asyncio.sleep(POLL_SECONDS)
