@@ -22,7 +22,7 @@ from manual import ROOT, Command, File, Output, PageError
 SAMPLE = "stormglass run raft-kv --nodes 3 --faults none --rate 100 --time-limit 1s"
 STALE_READ = (
     "stormglass run raft-kv --backend simulated --seed 1 --time-limit 10s --rate 100"
-    " --faults partition:primaries --bug raft.leader-reads-locally"
+    " --faults partition@primaries --bug raft.leader-reads-locally"
 )
 # The user's own files that the examples assume, by the text that refers to them.
 ASSUMED = {

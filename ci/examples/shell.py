@@ -62,13 +62,17 @@ def environment(binary: Path, scratch: Path) -> dict[str, str]:
     for name in ("GITHUB_ACTIONS", "GITHUB_STEP_SUMMARY", "CLICOLOR_FORCE"):
         variables.pop(name, None)
     variables.update(PATH=f"{scratch}/bin:{os.environ['PATH']}", COLUMNS="80", PYTHONDONTWRITEBYTECODE="1")
+    # This takes the place of the wheel, which needs a release build.
+    variables.update(PYTHONPATH=str(ROOT / "harness/testing/python"), PYTEST_PLUGINS="pytest_stormglass.plugin")
+    variables.update(STORMGLASS=str(binary))
     return variables
 
 
 @contextlib.contextmanager
 def started(binary: Path, directory: Path) -> Iterator[Shell]:
     """Copies examples/ into `directory`, and starts Bash there."""
-    shutil.copytree(ROOT / "examples", directory / "examples", ignore=shutil.ignore_patterns("target", "runs"))
+    generated = shutil.ignore_patterns("target", "runs", "node_modules")
+    shutil.copytree(ROOT / "examples", directory / "examples", ignore=generated)
     with (
         tempfile.TemporaryDirectory(prefix="samples-") as scratch,
         subprocess.Popen(
