@@ -1,0 +1,35 @@
+package stormglass
+
+import "strconv"
+
+// An Option changes how a target is deployed.
+type Option struct{ args []string }
+
+// Workload runs a workload in the background, by name or from a file. See [Storm.Verdict].
+func Workload(name string) Option { return Args("--workload=" + name) }
+
+// Nodes sets the number of nodes. A built-in target has one by default.
+func Nodes(count int) Option { return Args("--nodes=" + strconv.Itoa(count)) }
+
+// Faults announces the faults that need preparation or consent, separated by commas. It injects nothing.
+func Faults(list string) Option { return Args("--faults=" + list) }
+
+// Opt sets an option of the target or the workload.
+func Opt(name, value string) Option { return Args("--opt=" + name + "=" + value) }
+
+// Out sets the directory in which runs are stored. The default is `runs` in the package's directory.
+func Out(dir string) Option { return Args("--out=" + dir) }
+
+// Keep stores the run even if nothing fails.
+func Keep() Option { return Args("--keep") }
+
+// Args adds other arguments of `stormglass run`.
+func Args(args ...string) Option { return Option{args} }
+
+func arguments(target string, options []Option) []string {
+	args := []string{"drive", target}
+	for _, option := range options {
+		args = append(args, option.args...)
+	}
+	return args
+}
