@@ -1,4 +1,16 @@
-//! Runs the `stormglass` program from a test. Start at [`Run`], which returns an [`Outcome`].
+//! Runs the `stormglass` program from a test. Start at [`Storm`] to inject faults between your own assertions.
+//!
+//! ```no_run
+//! # fn is_healthy(_address: &str) -> bool { true }
+//! let storm = stormglass_test::Storm::start("redis");
+//! let pause = storm.fault("pause");
+//! assert!(!is_healthy(&storm.address()));
+//! drop(pause);
+//! assert!(is_healthy(&storm.address()));
+//! ```
+//!
+//! [`Options`] changes the deployment, and [`Shared`] gives one deployment to several tests.
+//! [`Run`] leaves the clients and the faults to Stormglass, and returns an [`Outcome`].
 //!
 //! ```no_run
 //! use stormglass_test::Run;
@@ -9,11 +21,25 @@
 //! # Ok::<(), stormglass_test::Error>(())
 //! ```
 
+mod answers;
+mod deployment;
 mod error;
+mod failure;
+mod fault;
+mod link;
+mod options;
 mod outcome;
 mod run;
+mod running_test;
+mod shared;
+mod storm;
 
+pub use answers::{Endpoint, Sentinel, WorkloadVerdict};
 pub use checkers::{self, Evidence, History, Verdict};
 pub use error::Error;
+pub use fault::{Fault, FaultGuard};
+pub use options::Options;
 pub use outcome::Outcome;
 pub use run::Run;
+pub use shared::Shared;
+pub use storm::Storm;
