@@ -1,5 +1,6 @@
-# A tag such as v0.2.0 builds the tarball, the Debian package and the image for x86-64 and arm64, tests them, and
-# publishes them. Started by hand, the workflow publishes nothing.
+# A tag such as v0.2.0 builds the tarball, the Debian package, the wheel, the npm packages and the image for x86-64 and
+# arm64, tests them, and attaches them to a release. The image also goes to GitHub's registry; nothing goes to PyPI or npm.
+# Started by hand, the workflow publishes nothing.
 name: release
 
 on:
@@ -50,6 +51,26 @@ jobs:
       - run: dpkg --install stormglass_*.deb
       - run: stormglass run raft-kv
 
+  libraries:
+    needs: package
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
+        with:
+          name: packages-${{ matrix.runner }}
+          path: dist
+      - name: Check that the wheel has a static binary
+        run: ls dist/stormglass-*manylinux*musllinux*.whl
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server python3-venv
+      # Unlike the Debian package, these packages cannot install an AppArmor profile.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: ci/packages/try dist
+
   # The container of the job `package` has no Docker.
   image:
     needs: package
@@ -76,7 +97,7 @@ jobs:
           path: dist/stormglass-*-image.tar.gz
 
   publish:
-    needs: [install, image]
+    needs: [install, libraries, image]
     if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     permissions:
@@ -89,8 +110,12 @@ jobs:
     steps:
       - uses: actions/download-artifact@v8
         with:
-          path: dist
-          merge-multiple: true
+          path: artifacts
+      # Both architectures have stormglass-VERSION.tgz, so parallel downloads into one directory could mix the two.
+      - name: Collect the files
+        run: |
+          mkdir dist
+          for artifact in artifacts/*; do cp "$artifact"/* dist; done
       - name: Push one image for both architectures
         run: |
           version=${GITHUB_REF_NAME#v}
