@@ -1,0 +1,106 @@
+// Stormglass for Jest.
+"use strict";
+
+const { afterAll, afterEach, beforeAll, beforeEach, expect, test } = require("@jest/globals");
+const { Deployments } = require("./lib/deployment.js");
+const { CallSite, StormglassError, annotate, section } = require("./lib/failure.js");
+const { createStorm } = require("./lib/storm.js");
+const { UNLIMITED_MS, within } = require("./lib/waiting.js");
+
+// JEST_WORKER_ID is also set without workers.
+const isWorkerProcess = /jest-worker.*processChild/.test(process.argv[1]);
+
+/** Jest's public way to see a test's errors is a custom environment, which each project would have to configure. */
+function circus() {
+  const key = Object.getOwnPropertySymbols(globalThis).find((symbol) => symbol.description === "JEST_STATE_SYMBOL");
+  if (!key) throw new StormglassError("cannot read the state of Jest; use Jest 29 or 30 with its default `testRunner`");
+  return Reflect.get(globalThis, key);
+}
+
+/**
+ * @param {any[]} errors Jest's list for one test.
+ * @param {any} first An error, or a pair of the error and the test's declaration.
+ * @returns {import("./lib/failure.js").Failure | undefined}
+ */
+function failureOf(errors, first = errors[0]) {
+  if (first === undefined) return undefined;
+  const [error, origin] = Array.isArray(first) ? first : [first];
+  return {
+    error,
+    origin,
+    show(text) {
+      // Jest rebuilds the message of `node:assert` from the compared values.
+      const isRebuilt = error?.code === "ERR_ASSERTION";
+      if (!isRebuilt && annotate(error, text)) return;
+      const message = section(text).trim();
+      errors.push({ message, stack: message });
+    },
+  };
+}
+
+/**
+ * Jest calls hooks in the order of their declaration, but the block's own hooks may need the servers.
+ * @param {Function} declare
+ * @param {() => Promise<void>} hook
+ */
+function declareLast(declare, hook) {
+  declare(hook, UNLIMITED_MS);
+  const { hooks } = circus().currentDescribeBlock;
+  const declared = hooks.at(-1);
+  Promise.resolve().then(() => {
+    hooks.splice(hooks.indexOf(declared), 1);
+    hooks.push(declared);
+  });
+}
+
+/** @type {(target: string | URL, options?: import("./lib/types.js").SuiteOptions) => object} */
+function useStormglass(target, options = {}) {
+  const adviceOnConcurrency = "concurrent tests need `stormTest(target).concurrent`";
+  const deployments = new Deployments(target, options, { isWorkerProcess, adviceOnConcurrency });
+  const file = expect.getState().testPath;
+  if (options.shared) {
+    beforeAll(() => deployments.startShared(file), UNLIMITED_MS);
+    declareLast(afterAll, () => deployments.stopShared());
+  }
+  /** @type {unknown[]} */
+  let errors = [];
+  beforeEach(async () => {
+    errors = circus().currentlyRunningTest.errors;
+    await deployments.begin({ name: expect.getState().currentTestName, file });
+  }, UNLIMITED_MS);
+  declareLast(afterEach, async () => {
+    if (deployments.running) await deployments.end(deployments.running, failureOf(errors));
+  });
+  return createStorm(() => deployments.current());
+}
+
+/** @type {(target: string | URL, options?: import("./lib/types.js").SuiteOptions) => Function} */
+function stormTest(target, options = {}) {
+  if (options.shared) throw new StormglassError("`shared` needs `useStormglass`");
+  const deployments = new Deployments(target, options, { isWorkerProcess });
+  const file = expect.getState().testPath;
+
+  /** @type {(declare: Function) => (name: string, body: Function, timeout?: number) => void} */
+  const wrap = (declare) => (name, body, timeout) => {
+    const site = new CallSite();
+    const run = async () => {
+      const span = await deployments.begin({ name, file });
+      // Jest's timer would include the start, and would not end the deployment.
+      const limitMs = timeout || Reflect.get(globalThis, Symbol.for("TEST_TIMEOUT_SYMBOL")) || circus().testTimeout;
+      try {
+        await within(limitMs, body({ storm: createStorm(() => span) }), () => {
+          throw site.error(`Exceeded timeout of ${limitMs} ms for a test.`);
+        });
+      } catch (error) {
+        await deployments.end(span, failureOf(declared.errors, [error, site.origin]));
+        throw error;
+      }
+      await deployments.end(span);
+    };
+    declare(name, run, UNLIMITED_MS);
+    const declared = circus().currentDescribeBlock.children.at(-1);
+  };
+  return Object.assign(wrap(test), { concurrent: wrap(test.concurrent), only: wrap(test.only), skip: wrap(test.skip) });
+}
+
+module.exports = { StormglassError, stormTest, useStormglass };

@@ -1,0 +1,173 @@
+// The start, the tests and the stop of a system, independent of the runner.
+"use strict";
+
+const { CallSite, describeFailure } = require("./failure.js");
+const { Link } = require("./link.js");
+const { commandLine, validate } = require("./options.js");
+const { within } = require("./waiting.js");
+
+const PROTOCOL = 1;
+// This guards against a process that hangs. Stormglass has its own limits for recovery and checks.
+const END_MS = 900_000;
+
+/** The time in which calls belong together: one test, or the hooks of a shared deployment. */
+class Span {
+  hasEnded = false;
+  /** @type {Map<number, any>} The faults whose blocks an error has left, each with that error. */
+  aborted = new Map();
+
+  /**
+   * @param {Link} link
+   * @param {string[]} nodes
+   * @param {string} file
+   */
+  constructor(link, nodes, file) {
+    this.link = link;
+    this.nodes = nodes;
+    this.file = file;
+  }
+
+  /**
+   * A test continues after its timeout. Its calls fail, so that it does not disturb the next one.
+   * @param {CallSite} site
+   * @param {string} op
+   * @param {object} [fields]
+   */
+  async call(site, op, fields) {
+    const answer = this.hasEnded ? {} : await this.link.ask(op, fields);
+    if (this.hasEnded) throw site.error("the test has ended before this call; it has timed out, or lacks an `await`");
+    if (answer.error !== undefined) throw site.error(answer.error);
+    return answer.result;
+  }
+
+  /** @param {any} error */
+  faultsAbortedBy(error) {
+    const faults = [];
+    for (const [fault, thrown] of this.aborted) {
+      // Vitest keeps only a copy of an error, and turns another value into a message.
+      const isCopy = error?.stack ? thrown?.stack === error.stack : String(thrown) === error?.message;
+      if (thrown === error || isCopy) faults.push(fault);
+    }
+    return faults;
+  }
+
+  /**
+   * @param {"end" | "stop"} op
+   * @param {object} [fields]
+   * @returns {Promise<{passed: boolean, text: string}>}
+   */
+  async conclude(op, fields) {
+    this.hasEnded = true;
+    const silence = () => ({ error: `stormglass did not answer \`${op}\` within ${END_MS / 1000} s` });
+    const answer = await within(END_MS, this.link.ask(op, fields), silence);
+    return answer.result ?? { passed: false, text: answer.error };
+  }
+}
+
+/** What one declaration in a test file deploys: a system for each test, or one for all. */
+class Deployments {
+  site = new CallSite();
+  /** @type {Span | undefined} */
+  shared;
+  /** @type {Span | undefined} Only known if the tests run one at a time. */
+  running;
+  #isBusy = false;
+  /** @type {Promise<Span> | undefined} */
+  #starting;
+
+  /**
+   * @param {string | URL} target
+   * @param {import("./types.js").SuiteOptions} options
+   * @param {{isWorkerProcess: boolean, adviceOnConcurrency?: string}} runner The advice forbids concurrent tests.
+   */
+  constructor(target, options, runner) {
+    validate(target, options);
+    this.target = target;
+    this.options = options;
+    this.adviceOnConcurrency = runner.adviceOnConcurrency;
+    this.watch = runner.isWorkerProcess ? [process.ppid] : [];
+  }
+
+  /** @param {string} file */
+  async #start(file) {
+    let link;
+    try {
+      link = new Link(commandLine(this.target, this.options, file));
+    } catch (error) {
+      throw this.site.error(/** @type {Error} */ (error).message);
+    }
+    const answer = await link.ask("start", { protocol: PROTOCOL, watch: this.watch });
+    if (answer.error === undefined) return new Span(link, answer.result.nodes, file);
+    await link.close();
+    throw this.site.error(answer.error);
+  }
+
+  /** @param {string} file */
+  async startShared(file) {
+    this.#starting = this.#start(file);
+    this.shared = await this.#starting;
+  }
+
+  async stopShared() {
+    // The start has reported its own error.
+    await this.#starting?.catch(() => {});
+    this.#starting = undefined;
+    const shared = this.shared;
+    if (!shared) return;
+    this.shared = undefined;
+    const outcome = await shared.conclude("stop");
+    await shared.link.close();
+    if (!outcome.passed) throw this.site.error(outcome.text);
+  }
+
+  /** @param {{name: string, file: string}} test */
+  async begin({ name, file }) {
+    if (this.#isBusy && this.adviceOnConcurrency) {
+      throw this.site.error(`another test is using this \`storm\`; ${this.adviceOnConcurrency}`);
+    }
+    this.#isBusy = true;
+    let system;
+    try {
+      system = this.options.shared ? this.shared : await this.#start(file);
+      if (!system) throw this.site.error("the shared deployment is not running; declare it in this file or block");
+      await system.call(this.site, "begin", { name });
+    } catch (error) {
+      this.#isBusy = false;
+      if (!this.options.shared) await system?.link.close();
+      throw error;
+    }
+    this.running = new Span(system.link, system.nodes, file);
+    return this.running;
+  }
+
+  /**
+   * Throws if Stormglass fails a test that the runner has passed.
+   * @param {Span} test
+   * @param {import("./failure.js").Failure} [failure]
+   */
+  async end(test, failure) {
+    if (test.hasEnded) return;
+    const stop = !this.options.shared;
+    const described = failure && { ...describeFailure(failure, test.file), during: test.faultsAbortedBy(failure.error) };
+    const outcome = await test.conclude("end", { failure: described, stop });
+    if (stop) await test.link.close();
+    this.running = undefined;
+    this.#isBusy = false;
+    if (failure) failure.show(outcome.text);
+    else if (!outcome.passed) throw this.site.error(outcome.text);
+  }
+
+  /** At the top of a file, node:test starts a `before` hook without waiting for the previous one. */
+  whenStarted() {
+    return this.running ?? this.#starting ?? this.current();
+  }
+
+  current() {
+    const span = this.running ?? this.shared;
+    if (span) return span;
+    const remedy = `use \`storm\` in a test, or set \`shared: true\` to use it in all hooks; ${this.adviceOnConcurrency}`;
+    throw new CallSite().error(`no deployment is running; ${remedy}`);
+  }
+}
+
+module.exports = { Deployments, Span };

@@ -1,0 +1,84 @@
+// Turns a target and its options into a command line.
+"use strict";
+
+const { existsSync } = require("node:fs");
+const { dirname, resolve } = require("node:path");
+const { fileURLToPath } = require("node:url");
+const { inspect } = require("node:util");
+const { StormglassError } = require("./failure.js");
+
+/** @param {any} value */
+const isPath = (value) => typeof value === "string" || value?.protocol === "file:";
+
+/** @type {Record<string, [string, (value: unknown) => boolean]>} */
+const OPTIONS = {
+  workload: ["a name or a path", isPath],
+  nodes: ["an integer", Number.isInteger],
+  faults: ["a string or an array", (value) => typeof value === "string" || Array.isArray(value)],
+  options: ["a plain object", (value) => Object.prototype.toString.call(value) === "[object Object]"],
+  out: ["a path", isPath],
+  keep: ["true or false", (value) => typeof value === "boolean"],
+  args: ["an array", Array.isArray],
+  shared: ["true or false", (value) => typeof value === "boolean"],
+};
+
+/**
+ * @param {unknown} target
+ * @param {object} options
+ */
+function validate(target, options) {
+  if (!target || !isPath(target)) {
+    throw new StormglassError(`the target must be a name or a path, such as "redis", not ${inspect(target)}`);
+  }
+  for (const [name, value] of Object.entries(options)) {
+    if (!Object.hasOwn(OPTIONS, name)) {
+      throw new StormglassError(`unknown option \`${name}\`; expected one of: ${Object.keys(OPTIONS).join(", ")}`);
+    }
+    const [expected, accepts] = OPTIONS[name];
+    if (value !== undefined && !accepts(value)) {
+      throw new StormglassError(`\`${name}\` must be ${expected}, not ${inspect(value)}`);
+    }
+  }
+}
+
+/** @param {string | URL} path */
+function textOf(path) {
+  return typeof path === "string" ? path : fileURLToPath(path.href);
+}
+
+/**
+ * @param {string | URL} given
+ * @param {string} testFile
+ */
+function locate(given, testFile) {
+  const name = textOf(given);
+  // This is the rule of the command line: a directory called `redis` does not hide the built-in target.
+  if (!/\/|^\.\.?$|\.(toml|ya?ml)$/.test(name)) return name;
+  const candidates = [...new Set([resolve(dirname(testFile), name), resolve(name)])];
+  const found = candidates.filter((path) => existsSync(path));
+  if (found.length === 0) {
+    throw new StormglassError(`cannot find \`${name}\`; looked for ${candidates.join(" and ")}`);
+  }
+  if (found.length > 1) {
+    throw new StormglassError(`\`${name}\` is ambiguous, because ${found.join(" and ")} exist; give an absolute path`);
+  }
+  return found[0];
+}
+
+/**
+ * @param {string | URL} target
+ * @param {import("./types.js").Options} given
+ * @param {string} testFile
+ */
+function commandLine(target, given, testFile) {
+  const words = ["drive", locate(target, testFile)];
+  if (given.workload) words.push(`--workload=${locate(given.workload, testFile)}`);
+  if (given.nodes !== undefined) words.push(`--nodes=${given.nodes}`);
+  if (given.faults?.length) words.push(`--faults=${[given.faults].flat().join(",")}`);
+  for (const [name, value] of Object.entries(given.options ?? {})) words.push(`--opt=${name}=${value}`);
+  if (given.out) words.push(`--out=${textOf(given.out)}`);
+  if (given.keep) words.push("--keep");
+  return words.concat(given.args ?? []);
+}
+
+module.exports = { commandLine, validate };

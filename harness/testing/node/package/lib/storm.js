@@ -1,0 +1,101 @@
+// The calls of a test. They are documented in types.d.ts.
+"use strict";
+
+const { CallSite } = require("./failure.js");
+const { retry } = require("./waiting.js");
+
+const EVENTUALLY_MS = 30_000;
+
+/** @typedef {import("./deployment.js").Span} Span */
+
+/**
+ * @param {() => Span} current
+ * @param {() => Span | Promise<Span>} whenStarted
+ * @returns {import("./types.js").Storm}
+ */
+function createStorm(current, whenStarted = current) {
+  /** @type {(op: string, fields?: object) => Promise<any>} */
+  const call = async (op, fields) => {
+    const site = new CallSite();
+    const span = await whenStarted();
+    return span.call(site, op, fields);
+  };
+
+  return {
+    get nodes() {
+      return [...current().nodes];
+    },
+    endpoint: (name) => call("address", { name }),
+    address: async (name) => (await call("address", { name })).address,
+    url: async (name) => (await call("address", { name })).url,
+
+    async inject(text, options) {
+      const span = current();
+      const site = new CallSite();
+      const { fault, nodes, evidence } = await span.call(site, "inject", injection(site, text, options));
+      const heal = async () => {
+        await span.call(new CallSite(), "heal", { fault });
+      };
+      return { nodes, evidence, heal };
+    },
+
+    /** @type {(text: string, ...rest: any[]) => Promise<any>} */
+    async fault(text, ...rest) {
+      const span = current();
+      const site = new CallSite();
+      const block = rest.pop();
+      if (typeof block !== "function") {
+        throw site.error("`fault` needs a function as its last argument; use `inject` for a fault without a block");
+      }
+      const { fault, nodes, evidence } = await span.call(site, "inject", injection(site, text, rest[0]));
+      const heal = async () => {
+        await span.call(site, "heal", { fault });
+      };
+      let value;
+      try {
+        value = await block({ nodes, evidence, heal });
+      } catch (error) {
+        span.aborted.set(fault, error);
+        // The test's own error matters more. The end of the test reports a process that has died.
+        await span.call(site, "heal", { fault, aborted: true }).catch(() => {});
+        throw error;
+      }
+      await heal();
+      return value;
+    },
+
+    async heal() {
+      await call("heal");
+    },
+
+    async recover() {
+      await call("recover");
+    },
+
+    async verdict() {
+      const { verdict, anomaly, text, report } = await call("verdict");
+      return { valid: verdict === "valid", verdict, anomaly, text, report };
+    },
+
+    async eventually(check, { timeout = EVENTUALLY_MS } = {}) {
+      const span = current();
+      return retry(check, { timeout, site: new CallSite(), isAbandoned: () => span.hasEnded });
+    },
+  };
+}
+
+/**
+ * Options that were ignored would inject the fault at the wrong moment.
+ * @param {InstanceType<typeof CallSite>} site
+ * @param {string} fault
+ * @param {import("./types.js").FaultOptions} options
+ */
+function injection(site, fault, options = {}) {
+  if (typeof fault !== "string") throw site.error('the fault must be a string, such as "kill@db"');
+  if (typeof options !== "object" || Object.keys(options).some((name) => name !== "when")) {
+    throw site.error('a fault has only the option `when`, as in { when: "after:call(COMMIT)" }');
+  }
+  return { fault, when: options.when };
+}
+
+module.exports = { createStorm };

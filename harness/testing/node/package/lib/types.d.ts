@@ -1,0 +1,79 @@
+/** A built-in target, or a target file or Compose project beside the test file or in the working directory. */
+export type Target = string | URL;
+
+export interface Options {
+  /** Runs in the background. A violation fails the test. */
+  workload?: string | URL;
+  nodes?: number;
+  /** Announces faults, as `--faults`. It injects none. */
+  faults?: string | readonly string[];
+  /** Options of the target or workload, as `--opt`. */
+  options?: Record<string, string | number | boolean>;
+  /** The directory for runs. */
+  out?: string | URL;
+  /** Keeps a run that has passed. */
+  keep?: boolean;
+  /** More flags of `stormglass drive`. */
+  args?: readonly string[];
+}
+
+export interface SuiteOptions extends Options {
+  /** The tests of this file or `describe` block use one deployment. Each begins with it healed. */
+  shared?: boolean;
+}
+
+export interface Endpoint {
+  node: string;
+  address: string;
+  host: string;
+  port: number;
+  url: string;
+  sentinel: { name: string; addresses: string[]; user: string | null; password: string | null } | null;
+}
+
+export interface FaultOptions {
+  /** A network call or file operation, such as `after:call(COMMIT)`. */
+  when?: string;
+}
+
+export interface Fault {
+  /** Empty for a fault that is verified at healing. */
+  nodes: string[];
+  /** Null for a fault that is verified at healing. */
+  evidence: unknown;
+  /** A fault with a length first lasts that long. Healing twice does nothing. */
+  heal(): Promise<void>;
+}
+
+export interface Verdict {
+  valid: boolean;
+  verdict: "valid" | "invalid" | "unknown" | "not recovered";
+  anomaly: string | null;
+  text: string;
+  report: string | null;
+}
+
+export interface Storm {
+  readonly nodes: string[];
+  /** `name` is a role, a node or `primary`, with `:PORT` for another port than its usual one. */
+  endpoint(name?: string): Promise<Endpoint>;
+  /** `127.0.0.1:PORT`. It stays the same when the server restarts. */
+  address(name?: string): Promise<string>;
+  url(name?: string): Promise<string>;
+  /** Injects a fault such as `pause@db`, runs the block, and heals the fault. */
+  fault<T>(fault: string, block: (fault: Fault) => T | Promise<T>): Promise<T>;
+  fault<T>(fault: string, options: FaultOptions, block: (fault: Fault) => T | Promise<T>): Promise<T>;
+  /** Injects a fault, which is healed at the end of the test at the latest. */
+  inject(fault: string, options?: FaultOptions): Promise<Fault>;
+  /** Heals all faults. */
+  heal(): Promise<void>;
+  /** Heals all faults, and waits until every server is ready. */
+  recover(): Promise<void>;
+  /** Ends the run, and checks its workload. The test then decides about the result. */
+  verdict(): Promise<Verdict>;
+  /** Repeats `check` until it neither throws nor returns `false`, for `timeout` ms (default: 30,000). */
+  eventually<T>(check: () => T | Promise<T>, options?: { timeout?: number }): Promise<T>;
+}
+
+/** A call has failed, or Stormglass has found a failure. */
+export class StormglassError extends Error {}

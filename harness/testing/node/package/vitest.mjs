@@ -1,0 +1,84 @@
+// Stormglass for Vitest, which exists only as an ES module.
+
+import { isMainThread } from "node:worker_threads";
+import { beforeAll, beforeEach, expect, test } from "vitest";
+import { Deployments } from "./lib/deployment.js";
+import { annotate } from "./lib/failure.js";
+import { createStorm } from "./lib/storm.js";
+import { UNLIMITED_MS } from "./lib/waiting.js";
+
+export { StormglassError } from "./lib/failure.js";
+
+const ADVICE = "concurrent tests need `stormTest(target)` without `shared`";
+
+/** @typedef {import("./lib/types.js").SuiteOptions} SuiteOptions */
+
+/**
+ * @param {string | URL} target
+ * @param {SuiteOptions} options
+ * @param {string} [adviceOnConcurrency]
+ */
+function declare(target, options, adviceOnConcurrency) {
+  const deployments = new Deployments(target, options, { isWorkerProcess: isMainThread, adviceOnConcurrency });
+  if (options.shared) {
+    beforeAll(async () => {
+      await deployments.startShared(expect.getState().testPath);
+      // Vitest calls this after the `afterAll` hooks, whichever order is configured for those.
+      return () => deployments.stopShared();
+    }, UNLIMITED_MS);
+  }
+  return deployments;
+}
+
+/** @type {(task: any) => string} */
+function fullName(task) {
+  return task.suite ? `${fullName(task.suite)} > ${task.name}` : task.name;
+}
+
+/**
+ * @param {Deployments} deployments
+ * @param {{task: any, onTestFinished: Function}} context
+ */
+function begin(deployments, { task, onTestFinished }) {
+  // A test that is retried still has the errors of its earlier attempts.
+  const earlierErrors = task.result?.errors?.length ?? 0;
+  const beginning = deployments.begin({ name: fullName(task), file: task.file.filepath });
+  // Unlike the teardown of a fixture, this also runs after another hook has failed.
+  onTestFinished(async () => {
+    const span = await beginning.catch(() => undefined);
+    const error = task.result?.errors?.[earlierErrors];
+    const show = (/** @type {string} */ text) => {
+      error.message ??= "";
+      annotate(error, text);
+    };
+    if (span) await deployments.end(span, error && { error, show });
+  }, UNLIMITED_MS);
+  return beginning;
+}
+
+/** @type {(target: string | URL, options?: SuiteOptions) => object} */
+export function useStormglass(target, options = {}) {
+  const deployments = declare(target, options, ADVICE);
+  /** @type {(context: any) => Promise<void>} */
+  const beginTest = async ({ task, onTestFinished }) => {
+    await begin(deployments, { task, onTestFinished });
+  };
+  beforeEach(beginTest, UNLIMITED_MS);
+  return createStorm(() => deployments.current());
+}
+
+/** @type {(target: string | URL, options?: SuiteOptions) => Function} */
+export function stormTest(target, options = {}) {
+  const deployments = declare(target, options, options.shared ? ADVICE : undefined);
+  // A fixture starts within the timeout of its first user, so this hook asks for it before the test does.
+  /** @type {(context: {storm: unknown}) => void} */
+  const request = ({ storm }) => void storm;
+  beforeEach(request, UNLIMITED_MS);
+
+  /** @type {(context: any, use: Function) => Promise<void>} */
+  const storm = async ({ task, onTestFinished }, use) => {
+    const span = await begin(deployments, { task, onTestFinished });
+    await use(createStorm(() => span));
+  };
+  return test.extend({ storm });
+}
