@@ -63,6 +63,8 @@ class AsyncStorm:
     def __init__(self, deployment: Deployment) -> None:
         self._deployment = deployment
         self._link = deployment.link
+        # `staticmethod` would hide the overloads from type checkers.
+        self.eventually = waiting.eventually_async
 
     async def endpoint(self, name: str | None = None) -> Endpoint:
         return read_endpoint(await self._link.send("address", name=name).wait_async())
@@ -84,5 +86,3 @@ class AsyncStorm:
 
     async def verdict(self) -> Verdict:
         return read_verdict(await self._link.send("verdict").wait_async())
-
-    eventually = staticmethod(waiting.eventually_async)

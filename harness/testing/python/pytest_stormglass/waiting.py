@@ -6,7 +6,7 @@ import asyncio
 import inspect
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar, Union, cast
+from typing import TypeVar, Union, overload
 
 __tracebackhide__ = True
 
@@ -67,9 +67,13 @@ def eventually(check: Callable[[], T | None], *, within: float = 30, ignoring: E
         time.sleep(POLL_SECONDS)
 
 
+@overload
 async def eventually_async(
-    check: Callable[[], Awaitable[T | None] | T | None], *, within: float = 30, ignoring: Errors = ()
-) -> T:
+    check: Callable[[], Awaitable[T | None]], *, within: float = 30, ignoring: Errors = ()
+) -> T: ...
+@overload
+async def eventually_async(check: Callable[[], T | None], *, within: float = 30, ignoring: Errors = ()) -> T: ...
+async def eventually_async(check: Callable[[], object], *, within: float = 30, ignoring: Errors = ()) -> object:
     """Like `Storm.eventually`. The check may be async, and is cancelled if it hangs past the deadline."""
 
     async def call() -> object:
@@ -91,6 +95,6 @@ async def eventually_async(
             attempts.tolerate_error(error)
         else:
             if value:
-                return cast(T, value)
+                return value
             attempts.tolerate_value(value)
         await asyncio.sleep(POLL_SECONDS)

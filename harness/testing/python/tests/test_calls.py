@@ -3,7 +3,8 @@
 import asyncio
 
 import pytest
-from pytest_stormglass import AsyncStorm, Storm
+from pytest_stormglass import Storm
+from pytest_stormglass.waiting import eventually_async
 
 
 @pytest.mark.quick
@@ -60,7 +61,7 @@ def test_the_death_of_the_program_fails_only_its_test(project):
 
 
 def on_a_loop(check, **options):
-    return asyncio.run(AsyncStorm.eventually(check, **options))
+    return asyncio.run(eventually_async(check, **options))
 
 
 @pytest.mark.parametrize("eventually", [Storm.eventually, on_a_loop])
