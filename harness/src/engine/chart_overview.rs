@@ -34,7 +34,7 @@ pub(super) fn explain(name: &str) -> String {
          may be lost, and then run:\n\n  \
          stormglass run TARGET --pods SELECTOR --context CONTEXT \\\n    \
          --namespace NAMESPACE --agent-image IMAGE \\\n    \
-         --workload set --faults crash:primaries\n\n\
+         --workload set --faults crash@primaries\n\n\
          TARGET is a server such as `redis` or `postgres`, or your target file. For a Helm release, SELECTOR is usually \
          `app.kubernetes.io/instance=RELEASE`. See docs/containers/pods.md for IMAGE."
     )

@@ -161,6 +161,7 @@ fn mistakes_are_rejected_before_any_start() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn copy_has_only_the_setup_and_follows_its_inputs() {
     let Some(dir) = test_dir() else { return };
     let barrier = "barrier = ['sh', 'check.sh', '{{ node.client_ip }}']";

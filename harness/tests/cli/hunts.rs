@@ -80,6 +80,7 @@ fn a_correct_system_passes_only_after_enough_runs_and_given_flags_stay() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn shards_of_a_suite_file_merge_by_fingerprint_and_known_findings_pass() {
     let dir = TestDir::new();
     let hunt =
@@ -110,6 +111,7 @@ fn shards_of_a_suite_file_merge_by_fingerprint_and_known_findings_pass() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn resume_does_not_reuse_a_success_or_the_runs_of_other_files() {
     let dir = TestDir::new();
     let _ = execute(dir.path(), "new a --simulated python").with_code(0);
@@ -149,6 +151,7 @@ fn a_merge_refuses_other_plans_and_doubts_a_shard_without_runs() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn an_interrupted_hunt_keeps_its_findings() {
     let dir = TestDir::new();
     let mut command = stormglass(format!("hunt {LOSES_WRITES} {SIMULATED} --json").split(' '));
@@ -195,6 +198,7 @@ fn the_gaps_of_a_hunt_apply_to_its_target() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_broken_invariant_is_shrunk_and_confirmed() {
     let dir = TestDir::new();
     let explore = "explore raft-kv --bug raft.no-log-up-to-date-check -n 3 -t 5s -r 50 -f partition \
@@ -276,6 +280,7 @@ fn a_logged_secret_is_in_no_file_and_pods_get_the_client_helper() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn only_an_unusual_exit_after_sigterm_is_a_crash() {
     for (status, is_crash) in [(1, false), (101, true)] {
         let dir = TestDir::new();

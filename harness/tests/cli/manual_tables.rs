@@ -8,11 +8,11 @@ use crate::program::{finish, stormglass};
 
 const DATABASES: &str = include_str!("../../../docs/reference/databases.md");
 const ENDPOINTS: &str = include_str!("../../../docs/reference/endpoints.md");
-const ETCD: &str = include_str!("../../../docs/reference/etcd.md");
+const ETCD: &str = include_str!("../../../docs/systems/etcd.md");
 const FAULTS: &str = include_str!("../../../docs/reference/faults.md");
-const LOCKS: &str = include_str!("../../../docs/reference/locks.md");
+const LOCKS: &str = include_str!("../../../docs/systems/locks.md");
 const MEASUREMENTS: &str = include_str!("../../../docs/about/measurements.md");
-const REDIS: &str = include_str!("../../../docs/reference/redis.md");
+const REDIS: &str = include_str!("../../../docs/systems/redis.md");
 const WORKLOADS: &str = include_str!("../../../docs/reference/workloads.md");
 
 /// The entries of one topic of `stormglass list`.

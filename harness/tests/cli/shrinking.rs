@@ -217,7 +217,7 @@ fn a_real_run_ends_at_the_proof_with_the_status_of_its_nodes() {
     let run = format!("{} -t 10m --schedule {steps}", REPLIES_EARLY.replace("-f none ", ""));
     let terminal = finish(dir.run(&run)).with_code(1).stdout;
     for text in [terminal, fs::read_to_string(dir.latest().join("summary.md")).unwrap()] {
-        assert!(text.contains("The run stopped at its proof, after "), "{text}");
+        assert!(text.contains("The run stopped at a violation, after "), "{text}");
         assert!(
             !["never tried", "insufficient", "unknown: run", "| run |"].iter().any(|it| text.contains(it)),
             "{text}"

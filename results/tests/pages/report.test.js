@@ -210,7 +210,7 @@ test("a run that stopped at its proof says so, and its figures cover the load", 
     phase(50_000, "load"), writes(50_000, 98), operation(51_000, "n1", "write", 1), operation(51_999, "n1", "read", 50_000),
     nemesis(52_000, "pause", {id: 1, action: "install", nodes: ["n1"]}, {outcome: "installed"}), nemesis(52_100, "proof", {anomaly: "stale-read"}),
   ], {faults: ["partition"]}));
-  await assertText(page, "#verdict", "The run stopped at its proof, after 2.1 s of load; --keep-going shows", "until the run stopped");
+  await assertText(page, "#verdict", "The run stopped at a violation, after 2.1 s of load; --keep-going shows", "until the run stopped");
   await assertText(page, "#availability", "50 successes per second");
   assert.equal(await page.evaluate(() => Math.round(window.stormglass.view.from)), 50);
   await assertText(page, "#charts", /intervals of \d+ ms/);

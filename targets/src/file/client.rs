@@ -99,6 +99,19 @@ impl ProtocolDefinition {
 }
 
 impl ClientDefinition {
+    /// Returns `[client]`, which names a `part` of the system. A file that is only for the user's own tests needs none.
+    pub(super) fn table_in<'a>(top: &'a Field, part: &str) -> Result<Option<&'a Field>, FileError> {
+        let has_workloads =
+            ["workloads", "workload", super::scenario::TABLE].iter().any(|it| top.get(it).is_some());
+        if !has_workloads && top.get("client").is_none() {
+            return Ok(None);
+        }
+        let client =
+            top.required("client", &format!("add a [client] table with the {part} that serves clients"))?;
+        client.entries()?;
+        Ok(Some(client))
+    }
+
     /// Parses `[client]`.
     pub fn read(table: &Field) -> Result<Self, FileError> {
         table.entries()?;

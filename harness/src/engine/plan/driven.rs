@@ -199,7 +199,7 @@ impl Plan {
         }
         if !self.is_prepared_for(&step) {
             return bad(format!(
-                "the nodes were started without what `{entry}` needs; list it in the option `faults`, and see \
+                "`{entry}` must be prepared before the start; list it in the option `faults`, and see \
                  `stormglass doctor`"
             ));
         }

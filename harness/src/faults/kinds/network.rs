@@ -123,7 +123,7 @@ const TABLE: &[Definition<Draw<Conditions>>] = &[
     }),
     Definition::opt_in(
         HOLD_LINK,
-        "the same for one link: from a node to the next, or from n1 to n3 as `hold-link(n1+n3)`",
+        "the same for one link: from a node to the next, or from n1 to n3 as `hold-link@n1+n3`",
         None,
         |_, _| Conditions::default(),
     ),

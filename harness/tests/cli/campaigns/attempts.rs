@@ -104,6 +104,7 @@ fn a_copy_of_the_program_resumes_and_checks_the_history_of_a_killed_run() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn merge_checks_a_killed_run_that_was_retried_elsewhere() {
     let project = Project::new(&["b"]);
     project.set("b.broken");

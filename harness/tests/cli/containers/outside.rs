@@ -83,6 +83,7 @@ fn interrupt(run: Running) -> String {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn in_a_real_network_the_copy_and_the_original_never_answer_for_each_other() {
     let Some(engine) = start() else { return };
     let before = engine.resources();

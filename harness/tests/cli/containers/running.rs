@@ -325,6 +325,7 @@ fn a_hunt_stops_when_the_containers_do_not_recover() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_container_that_its_operator_pauses_is_an_observed_event() {
     let Some(engine) = with_pair() else { return };
     let run = engine.run_until(&format!("{ON_PAIR} -w set -t 1h --yes"), "runs", is_ok);

@@ -73,6 +73,7 @@ fn an_entry_for_a_loss_accepts_the_weaker_anomalies_of_its_runs_but_not_the_reve
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_hunt_passes_once_all_its_fingerprints_are_known() {
     let flags = "primary-backup --bug backup.async-failover --backend simulated -n 3 -r 50 -t 6s -f partition:primaries";
     let all = new_findings(flags, "");

@@ -29,7 +29,7 @@ fn a_fault_holds_exactly_the_requests_on_its_links_until_it_is_healed() {
         ("pause@db+cache", &["db", "cache"][..], &[][..]),
         ("partition@db", &["db", "api"], &["cache"]),
         ("partition@clients+db", &["db"], &["api"]),
-        ("network:lag=60s@clients+db", &["db"], &["api", "cache"]),
+        ("network:lag=60s@db+client-0", &["db"], &["api", "cache"]),
         ("network:late=60s@api+db/share=100%", &["api", "api"], &["db", "cache"]),
         ("network:late=60s@clients+db/share=100%", &["db", "db"], &["api"]),
     ] {

@@ -132,7 +132,7 @@ fn early_end(record: &Record<'_>) -> String {
     let after = load.zip(proof).map(|(load, proof)| duration(proof.time.saturating_sub(load.time)));
     let after = after.map(|time| format!(", after {time} of load")).unwrap_or_default();
     format!(
-        "The run stopped at its proof{after}; `--keep-going` shows the full extent and whether the damage lasts"
+        "The run stopped at a violation{after}; `--keep-going` shows the full extent and whether the damage lasts"
     )
 }
 

@@ -110,7 +110,7 @@ pub(super) fn untested_failover(
     let mut note = "No replica was seen to become primary.".to_owned();
     if interval_ms.is_none_or(|interval| interval < LONG_INTERVAL_SECONDS * 1000) {
         note += &format!(
-            " If the system has a failover, test it with a long fault of the primary: --faults partition:primaries \
+            " If the system has a failover, test it with a long fault of the primary: --faults partition@primaries \
              --fault-interval {LONG_INTERVAL_SECONDS}s --time-limit 3m"
         );
     }

@@ -46,7 +46,7 @@ fn terminal_summary_matches_snapshot() {
   Element 7 was acknowledged and never seen again. The check found at least 1 violation.
   Checked for lost and unexpected elements in the final reads.
 
-  checkers   ✕ invalid: set (set-full)
+  checkers   ✕ invalid: set
   coverage   insufficient: The fault `kill` was requested but never tried.
              kill: 0 installed, 0 healed
   operations 33: 90.9 % ok, 6.1 % failed, 3.0 % unknown in 0.0 s; write p50 1.0 ms, p99 1.0 ms

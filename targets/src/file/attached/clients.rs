@@ -157,9 +157,10 @@ impl FileTarget {
         base_dir: PathBuf,
     ) -> Result<Self, FileError> {
         top.table(TOP_FIELDS)?;
-        let client = top.required("client", "add a [client] table with the service that serves clients")?;
-        client.entries()?;
-        let service = client.required(SERVICE, "set it to the service that serves clients")?.text()?;
+        let client = ClientDefinition::table_in(top, SERVICE)?;
+        let service = client
+            .map(|client| client.required(SERVICE, "set it to the service that serves clients")?.text())
+            .transpose()?;
         let dir = top.at.file.parent().unwrap_or(Path::new(""));
         let items = |name: &str| top.get(name).map_or(&[][..], Field::items).iter().map(Field::string);
         let starts_empty = top.optional("data", |field| field.choice(&[("empty", true), ("copy", false)]))?;
@@ -168,9 +169,12 @@ impl FileTarget {
             without: items("without").map(|part| part.map(str::to_owned)).collect::<Result<_, _>>()?,
             starts_empty: starts_empty.unwrap_or(false),
         };
-        let client = ClientDefinition::read_of_service(client, SERVICE)?;
+        let client = match client {
+            Some(client) => ClientDefinition::read_of_service(client, SERVICE)?,
+            None => ClientDefinition::absent(None, &top.at),
+        };
         let mut definition = without_servers(top, source, &base_dir, client)?;
-        definition.containers = Some(Containers { project, service: Some(service) });
+        definition.containers = Some(Containers { project, service });
         Ok(FileTarget::of(definition, base_dir))
     }
 

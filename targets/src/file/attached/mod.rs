@@ -167,7 +167,7 @@ pub fn attach(
         selection::check_names(&named, all)
             .map_err(|error| option_error(service.location.error(error.reason)))?;
     }
-    if is_bare && named.is_empty() {
+    if of_file.as_ref().is_some_and(|it| !it.definition.client.is_used()) && named.is_empty() {
         let lasting = all.iter().filter(|it| !it.nodes.is_empty() && !companions::is_setup_step(it));
         named.extend(lasting.map(|it| NamedService { name: it.name.clone(), container: None, port: None }));
     }

@@ -71,11 +71,7 @@ impl ServiceTarget {
             return Err(all.at.error(format!("a service can have at most {MAX_ROLES} roles")));
         }
         let names: Vec<(&str, usize)> = tables.iter().map(|(name, _)| name.as_str()).zip(0..).collect();
-        if ["workloads", "workload", scenario::TABLE].iter().any(|name| top.get(name).is_some()) {
-            top.required("client", "add a [client] table with the role that serves clients")?;
-        }
-        let client = top.get("client");
-        client.map(Field::entries).transpose()?;
+        let client = ClientDefinition::table_in(top, "role")?;
         let serving_field = client
             .map(|client| client.required("role", "set it to the role that serves clients"))
             .transpose()?;

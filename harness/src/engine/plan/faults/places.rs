@@ -75,11 +75,11 @@ impl<'a> Places<'a> {
         let names = Vec::from_iter(placed.name.split('+'));
         if let FaultSpec::OnNodes(spec) = &spec
             && spec.class == FaultClass::Network
-            && (names.len() > 1 || names == [CLIENTS])
+            && (names.len() > 1 || is_client(placed.name))
         {
             return self.network_between(entry, placed, spec.clone());
         }
-        if names.contains(&CLIENTS) {
+        if names.iter().any(|name| is_client(name)) {
             return refuse(entry, "write the fault on `clients` as an entry of its own");
         }
         let mut nodes = Vec::new();
@@ -121,7 +121,7 @@ impl<'a> Places<'a> {
 
     /// Returns the two ends of `a+b`. The clients are one name.
     fn sides(&self, entry: &str, placed: &PlacedEntry<'_>) -> Result<[Vec<String>; 2], PlanError> {
-        let side = |name: &str| if name == CLIENTS { Ok(vec![CLIENTS.to_owned()]) } else { self.named(name) };
+        let side = |name: &str| if is_client(name) { Ok(vec![name.to_owned()]) } else { self.named(name) };
         let names = Vec::from_iter(placed.name.split('+'));
         let has_selector =
             placed.selector.is_some() || names.iter().any(|name| NodeSelector::named(name).is_some());
@@ -132,7 +132,13 @@ impl<'a> Places<'a> {
                 return Ok([one, other]);
             }
         }
-        refuse(entry, "name two different roles or nodes, without a selector")
+        match has_selector && names.contains(&CLIENTS) {
+            true => refuse(
+                entry,
+                "to cut the clients off from selected nodes, use `network:cut@clients+primaries`",
+            ),
+            false => refuse(entry, "name two different roles or nodes, without a selector"),
+        }
     }
 
     /// Narrows a `network` fault to the links between two places, or to the connections of the clients.
@@ -146,9 +152,11 @@ impl<'a> Places<'a> {
             return refuse(entry, "name the ends either in the parentheses or after the `@`");
         }
         let mut nodes = self.cluster.nodes.to_vec();
-        match Vec::from_iter(placed.name.split('+'))[..] {
-            [CLIENTS] => {}
-            [CLIENTS, name] | [name, CLIENTS] => match NodeSelector::named(name) {
+        let (clients, others): (Vec<&str>, Vec<&str>) =
+            placed.name.split('+').partition(|name| is_client(name));
+        match others[..] {
+            [] => {}
+            [name] => match NodeSelector::named(name) {
                 Some(selector) => spec.aim = Some(selector),
                 None => nodes = self.named(name)?,
             },
@@ -166,7 +174,10 @@ impl<'a> Places<'a> {
             let known = Vec::from_iter(on_endpoints()).join(", ");
             return refuse(entry, &format!("the connections of clients can get only: {known}"));
         }
-        spec.files = Some(Vec::from_iter((0..self.cluster.clients).map(network::client_name)).join("+"));
+        spec.files = Some(match clients.contains(&CLIENTS) {
+            true => Vec::from_iter((0..self.cluster.clients).map(network::client_name)).join("+"),
+            false => clients.join("+"),
+        });
         Ok(Request { place: Some(place(placed, nodes)), ..FaultSpec::OnNodes(spec).into() })
     }
 
@@ -179,7 +190,7 @@ impl<'a> Places<'a> {
         if placed.name.contains('+') {
             let [one, other] = self.sides(entry, placed)?;
             let partition = Partition::between(&borrowed(&one), &borrowed(&other));
-            return exactly(partition, one.into_iter().chain(other).filter(|end| end != CLIENTS).collect());
+            return exactly(partition, one.into_iter().chain(other).filter(|end| !is_client(end)).collect());
         }
         let (nodes, selector) = match NodeSelector::named(placed.name) {
             Some(NodeSelector::All) if all.len() > 1 && self.spared.is_empty() => {
@@ -308,6 +319,10 @@ fn is_reserved(name: &str) -> bool {
     NodeSelector::named(name).is_some()
         || name == CLIENTS
         || network::client_number(&format!("{name}-1")).is_some()
+}
+
+fn is_client(name: &str) -> bool {
+    name == CLIENTS || network::client_number(name).is_some()
 }
 
 fn place(placed: &PlacedEntry<'_>, nodes: Vec<String>) -> Place {

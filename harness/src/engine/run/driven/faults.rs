@@ -22,7 +22,7 @@ pub(super) struct TestFault {
     has_length: bool,
     has_trigger: bool,
     class: FaultClass,
-    /// Whether the test knows how it has ended.
+    /// Whether the test has asked for its end, and so learns how that went.
     is_settled: bool,
     /// When an error left its block, if it was still in force then.
     pub(super) aborted_at: Option<u64>,
@@ -87,11 +87,14 @@ impl Session<'_> {
         Ok(json!({"fault": id, "nodes": begun.nodes, "evidence": begun.evidence}))
     }
 
-    /// Returns the faults whose end the test does not know yet: one, or else all.
+    /// Returns one fault, or else all, unless the test knows that they have ended. Another request may still wait
+    /// for their end.
     fn settle(&self, id: Option<u64>) -> Vec<TestFault> {
         let mut taken = Vec::new();
         for fault in &mut self.state.borrow_mut().faults {
-            if id.is_none_or(|id| id == fault.id) && !std::mem::replace(&mut fault.is_settled, true) {
+            let is_over = fault.is_settled && fault.step.has_ended();
+            if id.is_none_or(|id| id == fault.id) && !is_over {
+                fault.is_settled = true;
                 taken.push(fault.clone());
             }
         }
@@ -133,8 +136,7 @@ impl Session<'_> {
     /// Heals every fault at once. Returns the complaints that the test does not know yet.
     pub(super) async fn end_faults(&self) -> Vec<String> {
         let unsettled = self.settle(None);
-        let all = self.state.borrow().faults.clone();
-        futures_all(all.iter().map(|fault| fault.step.heal())).await;
+        futures_all(unsettled.iter().map(|fault| fault.step.heal())).await;
         unsettled.iter().filter_map(|fault| fault.complaint(&fault.step.state())).collect()
     }
 

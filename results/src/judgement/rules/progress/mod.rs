@@ -186,7 +186,7 @@ impl Service {
             }
             (CoverageVerdict::Sufficient, None) if self.was_stopped() && self.hits_single_server => {
                 coverage.reason = format!(
-                    "{} of {} operations succeeded. None could during {}, because the only server was down.",
+                    "{} of {} operations succeeded. None did during {}, because the only server was down.",
                     coverage.operations.ok,
                     coverage.operations.total(),
                     installed(&coverage.faults)
