@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use disk::NameRule;
+use network::client_number;
 use results::internal::NO_FAULTS;
 use targets::adapter::Adapter;
 use targets::internal::attached::{BARE_PROJECT, bare_project};
@@ -19,6 +20,7 @@ use crate::engine::flags::{Concurrency, DEFAULT_RATE, RunArgs, rerun};
 use crate::engine::lookup::{PlanError, is_file_name, target_by_name};
 use crate::engine::test_link::TestLink;
 use crate::faults::entry::Entry;
+use crate::faults::kinds::network::RESET;
 use crate::faults::{Fault, FaultClass, PartitionKind, Step, Trigger};
 
 /// No fault or workload of a test lasts longer.
@@ -197,6 +199,7 @@ impl Plan {
         if steps.next().is_some_and(|next| next.at_ms < step.usual_end_ms()) || step.is_at_first_start() {
             return bad(format!("`{entry}` needs several steps; inject its faults one after another"));
         }
+        self.check_reach(entry, &step)?;
         if !self.is_prepared_for(&step) {
             return bad(format!(
                 "`{entry}` must be prepared before the start; list it in the option `faults`, and see \
@@ -216,6 +219,28 @@ impl Plan {
         let is_announced = announced.flat_map(|it| Entry::parse(it.trim())).any(|it| it.fault == wanted);
         if driven.args.containers.is_shared() && !is_announced {
             return bad(format!("these containers have other users; list `{entry}` in the option `faults`"));
+        }
+        Ok(())
+    }
+
+    /// Refuses a fault that would affect less of a service than it seems to, and so could pass a test for nothing.
+    fn check_reach(&self, entry: &str, step: &Step) -> Result<(), PlanError> {
+        let [_, .., role] = self.target.roles() else { return Ok(()) };
+        let role = step.place_name().unwrap_or(&role.name);
+        if Entry::parse(entry)?.fault == FaultClass::Partition.name() {
+            return bad(format!("with several roles, name what to cut off, as in `partition@{role}`"));
+        }
+        let backend = self.backend.kind().capabilities();
+        let names_clients =
+            step.fault.nodes().unwrap_or_default().iter().any(|end| client_number(end).is_some());
+        let reaches_roles = backend.has_local_processes()
+            || step.acts_on_one_call()
+            || backend.sees_calls_between_roles() && step.fault.kind() == RESET;
+        if step.fault.acts_on_connections() && !names_clients && !reaches_roles {
+            return bad(format!(
+                "`{entry}` reaches the connections between services only on local nodes; use `partition` or \
+                 `network:lag` for those, or `@clients+{role}` for the test's own"
+            ));
         }
         Ok(())
     }

@@ -66,7 +66,7 @@ impl FaultRunner {
     /// A container that has just started again serves before its new agent watches.
     pub(super) async fn await_watching_agents(&self, step: &Step) {
         let has_agents = self.cluster.adapter().capabilities().attachment.is_some();
-        if has_agents && (step.call_point().is_some() || step.resets_between_places()) {
+        if has_agents && (step.call_point().is_some() || step.fault.kind() == RESET) {
             // After a failure, the step sees no call, and says so.
             let _ = self
                 .link_faults
@@ -106,6 +106,10 @@ impl FaultRunner {
     ) -> Result<Caught, Injection> {
         let links = self.call_links();
         let mut trap = Trap { point: point.clone(), links: links.of_step(step, point) };
+        // A workload in the background must not take the fault that a test has set for its own call.
+        if let Some(test) = self.outside_client {
+            trap.links.retain(|ends| client_number(&ends.caller).is_none_or(|client| client == test));
+        }
         if let Some(obstacle) =
             self.call_points.obstacle.get().filter(|_| !trap.links.iter().any(is_of_client))
         {

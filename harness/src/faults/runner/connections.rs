@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use super::outcome::{Healing, Injection};
 use super::watchers::Watchers;
+use crate::faults::kinds::network::RESET;
 use crate::faults::{Fault, Step};
 use rules::{Cut, Degradation};
 
@@ -83,7 +84,7 @@ impl ConnectionFaults {
             let order = Order::Reset(step.id, fault.links.iter().map(ends).collect(), fault.share);
             if self.links.break_connections(step.id, fault) {
                 self.between_roles().insert(step.id, Carrier::Switch);
-            } else if step.resets_between_places() {
+            } else if step.resets_between_places() || watchers.has(step.id) && step.fault.kind() == RESET {
                 self.between_roles().insert(step.id, Carrier::Agents(order.clone()));
                 self.links.order_calls(&order).await;
             }

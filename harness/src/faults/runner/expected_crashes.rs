@@ -146,6 +146,11 @@ impl ExpectedCrashes {
         self.lock().retain(|expected| matches!(expected.scope, CrashScope::Policy { .. }));
     }
 
+    /// Ends the grace periods of healed faults, once the system is known to have recovered.
+    pub(crate) fn end_grace(&self) {
+        self.lock().retain(|expected| expected.until.is_none());
+    }
+
     /// Forgets all file damage on a node whose data was wiped.
     pub(super) fn wiped(&self, node: &str) {
         self.lock().retain(|expected| !expected.scope.lasts_with_the_files() || expected.node != node);

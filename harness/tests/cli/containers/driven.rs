@@ -21,6 +21,8 @@ fn a_test_reaches_each_service_and_injects_faults_between_them() {
     let Some(engine) = Engine::start() else { return };
     let before = engine.resources();
     engine.dir.file("compose.yaml", PROJECT);
+    engine.dir.file("project.toml", "compose = '.'");
+    Driver::of(engine.stormglass("drive project.toml")).begin().result(json!({"op": "stop"}));
     let test = || {
         setns(File::open(format!("/proc/{}/ns/net", engine.init())).unwrap(), CloneFlags::CLONE_NEWNET)
             .unwrap();
@@ -38,6 +40,10 @@ fn a_test_reaches_each_service_and_injects_faults_between_them() {
         assert_eq!(driver.ask("stock", "PING"), "+PONG");
         driver.heal();
         assert_eq!(driver.ask("durable", copy), "+OK");
+        driver.inject("network:reset=100%@stock");
+        assert!(driver.ask("durable", copy).starts_with("-IOERR"));
+        driver.heal();
+        driver.assert_refuses(json!({"op": "inject", "fault": "network:late@stock"}), "`@clients+stock`");
 
         let url = driver.result(json!({"op": "address", "name": "locked"}))["url"].to_string();
         assert!(url.contains(":s3cret%2Fword@127.0.0.1"), "{url}");

@@ -41,6 +41,15 @@ fn a_fault_holds_exactly_the_requests_on_its_links_until_it_is_healed() {
         driver.result(json!({"op": "heal", "aborted": true}));
         waiting.iter().for_each(|it| assert_eq!(reply(it, LIMIT), "+PONG", "{fault}"));
     }
+    driver.assert_refuses(json!({"op": "inject", "fault": "partition"}), "name what to cut off");
+}
+
+#[test]
+fn a_passed_test_claims_no_consistency_and_leaves_no_run() {
+    let Some(dir) = dir_with_redis() else { return };
+    let mut driver = Driver::in_test(&dir, "redis");
+    driver.inject("partition");
+    assert_eq!(reply(&driver.request("", "PING"), Duration::from_millis(100)), "");
     let outcome = driver.result(json!({"op": "end", "stop": true}));
     assert_eq!((&outcome["passed"], &outcome["verdict"]), (&json!(true), &json!("unknown")), "{outcome}");
     assert!(outcome["report"].is_null() && !dir.out().join("latest").exists());
@@ -63,7 +72,9 @@ fn a_fault_that_tests_nothing_is_an_error() {
     for garbage in ["{", "[]", r#"{"id": 2, "op": "fly"}"#, &"[".repeat(10_000)] {
         assert!(driver.send(garbage)["error"].is_string());
     }
+    // The test has expected the error that left this block.
     driver.inject("network:lag=1s");
+    driver.result(json!({"op": "heal", "aborted": true}));
     let outcome = driver.result(json!({"op": "end", "stop": true}));
     assert_eq!((&outcome["passed"], &outcome["anomaly"]), (&json!(false), &json!("not-judged")), "{outcome}");
 }
@@ -125,4 +136,25 @@ fn a_run_ends_with_its_input_and_refuses_another_protocol() {
     driver.inject("pause");
     assert_eq!(driver.child.wait().unwrap().code(), Some(130));
     dir.assert_nothing_is_left();
+}
+
+#[test]
+fn a_workload_does_not_take_the_fault_at_a_call_of_the_test() {
+    let Some(dir) = dir_with_redis() else { return };
+    let mut driver = Driver::in_test(&dir, "redis -w set");
+    driver.result(json!({"op": "inject", "fault": "network:reset", "when": "after:call"}));
+    // The workload sends requests during this fault.
+    let other = driver.inject("clock:offset=1s/for=200ms")["fault"].clone();
+    driver.result(json!({"op": "heal", "fault": other}));
+    assert_eq!(driver.ask("", "INCR a"), "");
+}
+
+#[test]
+fn a_healed_fault_excuses_no_exit_after_recovery() {
+    let Some(dir) = dir_with_redis() else { return };
+    let mut driver = Driver::in_test(&dir, "redis");
+    driver.inject("disk:full");
+    driver.result(json!({"op": "recover"}));
+    driver.ask("", "SHUTDOWN");
+    assert_eq!(driver.result(json!({"op": "end", "stop": true}))["anomaly"], "server-crash");
 }

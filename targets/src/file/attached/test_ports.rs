@@ -45,12 +45,17 @@ impl AttachedTarget {
             let usual = protocol.and_then(Product::of).map(|product| product.port);
             let undeclared = activity.listening.first().filter(|_| service.ports.is_empty());
             let mut candidates = usual.iter().chain(&service.ports).chain(undeclared);
-            let Some(port) = candidates.find(|port| activity.listening.contains(port)) else {
-                if usual.is_some() || !service.ports.is_empty() {
-                    missing.get_or_insert(Unready::NotYet(format!("{} has not opened its port", node.name)));
-                }
-                continue;
-            };
+            let open = candidates.find(|port| activity.listening.contains(port));
+            // A port for metrics may open long before the main one.
+            let is_main =
+                |port: &u16| usual == Some(*port) || service.ports.first().is_none_or(|first| first == port);
+            if let Some(main) =
+                service.ports.first().or(usual.as_ref()).filter(|_| !open.is_some_and(is_main))
+            {
+                missing
+                    .get_or_insert(Unready::NotYet(format!("{} has not opened its port {main}", node.name)));
+            }
+            let Some(port) = open else { continue };
             let logins =
                 protocol.map(|it| logins::candidates(it, &[settings], &[], &TargetOptions::default()));
             let login = logins.into_iter().flatten().next().unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Finds the node that a test names, and opens its way there.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
@@ -26,20 +27,26 @@ impl Session<'_> {
         let opened = Entrance::open(self.plan.target.as_ref(), cluster, &self.plan.options, address, port);
         let entrance =
             proxy.scope(self.driven.client, opened).await.or_else(|error| refuse(error.to_string()))?;
+        let answer = json!(entrance);
         // The start has waited only for the ports that the target knows.
-        if let Some(port) = port.filter(|_| !self.has_active_fault()) {
-            let opening = async {
-                while !entrance.is_open().await {
-                    sleep(POLL_INTERVAL).await;
-                }
-            };
-            if timeout(self.plan.recovery_limit, opening).await.is_err() {
-                return refuse(format!(
-                    "{node} accepts no connection on port {port}; correct the port, and let it listen on 0.0.0.0"
-                ));
-            }
+        let Some(port) = port else { return Ok(answer) };
+        if !self.has_active_fault() && !self.opens(&entrance).await {
+            return refuse(format!(
+                "{node} accepts no connection on port {port}; correct the port, and let it listen on 0.0.0.0"
+            ));
         }
-        Ok(json!(entrance))
+        self.state.borrow_mut().named_ports.insert((node, port), Rc::new(entrance));
+        Ok(answer)
+    }
+
+    /// Returns whether the port accepts a connection within the recovery limit.
+    pub(super) async fn opens(&self, entrance: &Entrance) -> bool {
+        let opening = async {
+            while !entrance.is_open().await {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        timeout(self.plan.recovery_limit, opening).await.is_ok()
     }
 
     async fn node_of(&self, place: &str) -> Result<String, Refusal> {

@@ -122,14 +122,17 @@ impl Session<'_> {
         complaints.into_iter().flatten().next().map_or(Ok(json!({})), refuse)
     }
 
-    /// Heals at once, and never fails, because that would hide the error of the test.
+    /// Heals at once. A complaint would hide the error of the test, so it waits for the test's end: the test may have
+    /// expected that error.
     pub(super) async fn abort(&self, id: Option<u64>) -> Result<Json, Refusal> {
+        let mut steps = Vec::new();
         for fault in &mut self.state.borrow_mut().faults {
             if id.is_none_or(|id| id == fault.id) && !fault.step.has_ended() {
                 fault.aborted_at = Some(self.recorder.now());
+                steps.push(fault.step.clone());
             }
         }
-        futures_all(self.settle(id).iter().map(|fault| fault.step.heal())).await;
+        futures_all(steps.iter().map(Demanded::heal)).await;
         Ok(json!({}))
     }
 
@@ -142,10 +145,11 @@ impl Session<'_> {
 
     pub(super) async fn recover(&self) -> Result<Json, Refusal> {
         self.heal(None).await?;
-        match self.await_health(&[]).await {
-            Some(reason) => refuse(format!("the system did not recover: {reason}")),
-            None => Ok(json!({})),
+        if let Some(reason) = self.await_health(&[]).await {
+            return refuse(format!("the system did not recover: {reason}"));
         }
+        self.expected_crashes.end_grace();
+        Ok(json!({}))
     }
 
     /// Also starts the servers that have crashed, which `recover` must not hide from a test.
@@ -184,6 +188,15 @@ impl Session<'_> {
         if let Some(unstable) = self.runner.restarts.await_stable(lost, limit).await {
             return Some(unstable);
         }
-        Some(self.settled.wait(lost, limit, self.progress).await.err()?.reason)
+        if let Err(unsettled) = self.settled.wait(lost, limit, self.progress).await {
+            return Some(unsettled.reason);
+        }
+        let named = self.state.borrow().named_ports.clone();
+        for ((node, port), entrance) in named.iter().filter(|((node, _), _)| !lost.contains(node)) {
+            if !self.opens(entrance).await {
+                return Some(format!("{node} accepts no connection on port {port}"));
+            }
+        }
+        None
     }
 }

@@ -13,6 +13,8 @@ mod faults;
 mod test_cases;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::StreamExt;
@@ -21,6 +23,7 @@ use machines::backend::Links;
 use machines::interrupt::Interrupt;
 use machines::nodes::Cluster;
 use serde_json::{Value as Json, json};
+use targets::internal::Entrance;
 use targets::proxy::Proxy;
 use thiserror::Error;
 use tokio::runtime::Handle;
@@ -74,6 +77,8 @@ pub(super) struct State {
     test: Option<test_cases::Running>,
     /// Those since the beginning of the test.
     faults: Vec<faults::TestFault>,
+    /// The ports that tests have asked for by number, with their nodes. Recovery waits for them too.
+    named_ports: BTreeMap<(String, u16), Rc<Entrance>>,
     tests_begun: u64,
     next_fault: u64,
     /// Whether a fault or a failure has occurred since all faults were last healed.
