@@ -76,8 +76,9 @@ func (s *Storm) end(t testing.TB, after lifetime) {
 	t.Helper()
 	failure := s.recorder.failure()
 	if failure == nil && t.Skipped() {
-		// A fault that has met no traffic must not fail a skipped test.
+		// A fault that has met no traffic must not fail a skipped test. The second call takes that complaint.
 		_ = s.deployment.link.call(request{"op": "heal", "aborted": true}, abortLimit, nil)
+		_ = s.deployment.link.call(request{"op": "heal"}, abortLimit, nil)
 	}
 	s.hasEnded.Store(true)
 	var result outcome

@@ -50,6 +50,12 @@ class Deployment:
             elif self._end:
                 self._end.wait(END_SECONDS)
 
+    def discard_faults(self) -> None:
+        """A fault that has met no traffic must not fail a skipped test. The second call takes that complaint."""
+        with contextlib.suppress(StormglassError):
+            self.link.send("heal", aborted=True).wait(END_SECONDS)
+            self.link.send("heal").wait(END_SECONDS)
+
     def end(self, failure: Json | None, *, stop: bool) -> Json:
         self._end = self.link.send("end", failure=failure, stop=stop)
         self._begin = None

@@ -63,6 +63,8 @@ class RunningTest:
             self.text = str(ending.excinfo.value)
 
     def _ask(self, call: pytest.CallInfo[None]) -> None:
+        if call.excinfo is not None and isinstance(call.excinfo.value, EARLY_EXITS):
+            self._deployment.discard_faults()
         outcome = self._deployment.end(self._failure, stop=self._stops_deployment)
         if outcome["report"]:
             self._item.user_properties.append(("stormglass_report", outcome["report"]))

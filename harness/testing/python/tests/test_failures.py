@@ -46,7 +46,7 @@ def test_skip_and_xfail_keep_their_meaning(project):
         @pytest.mark.stormglass("missing.toml")
         def test_never_started(storm): pass
         def test_skip(storm):
-            with storm.fault("pause"): pytest.skip()
+            with storm.fault("network:lag=1s"): pytest.skip()
         def test_panic_and_skip(storm):
             ask(storm, "PANIC")
             pytest.skip()
