@@ -90,9 +90,31 @@ func (s *Storm) Heal() {
 	for _, fault := range faults {
 		fault.abortAfterFailure(nil)
 	}
-	s.call(request{"op": "heal"}, nil)
+	if s.T.Skipped() && !s.hasEnded.Load() {
+		s.discardFaults()
+	}
+	s.restore("heal")
 	for _, fault := range faults {
 		fault.isHealed.Store(true)
+	}
+}
+
+// discardFaults keeps a fault that has met no traffic from failing a skipped test. The second call takes that complaint.
+func (s *Storm) discardFaults() {
+	_ = s.deployment.link.call(request{"op": "heal", "aborted": true}, abortLimit, nil)
+	_ = s.deployment.link.call(request{"op": "heal"}, abortLimit, nil)
+}
+
+// restore sends `heal` or `recover`, which tests often defer.
+func (s *Storm) restore(op string) {
+	s.T.Helper()
+	if s.hasEnded.Load() || !readStack().isUnwinding {
+		s.call(request{"op": op}, nil)
+		return
+	}
+	// t.Fatal would swallow the test's panic, and the recorder would take this error for the test's own.
+	if err := s.deployment.link.call(request{"op": op}, callLimit, nil); err != nil {
+		s.recorder.TB.Errorf("stormglass: %v", err)
 	}
 }
 

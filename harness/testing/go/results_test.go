@@ -44,6 +44,7 @@ func TestAFailureSaysWhy(t *testing.T) {
 		"TestError":          "active faults: pause=1h",
 		"TestRecoveredPanic": "healed",
 		"TestNilPanic":       "panic: ",
+		"TestDeferredHeal":   "panic: no price",
 		"TestNoTraffic":      "affected no connection",
 		"TestUnknownFlag":    "--colour-me",
 		"TestNoProgram":      "set STORMGLASS to its path",

@@ -76,9 +76,7 @@ func (s *Storm) end(t testing.TB, after lifetime) {
 	t.Helper()
 	failure := s.recorder.failure()
 	if failure == nil && t.Skipped() {
-		// A fault that has met no traffic must not fail a skipped test. The second call takes that complaint.
-		_ = s.deployment.link.call(request{"op": "heal", "aborted": true}, abortLimit, nil)
-		_ = s.deployment.link.call(request{"op": "heal"}, abortLimit, nil)
+		s.discardFaults()
 	}
 	s.hasEnded.Store(true)
 	var result outcome
@@ -127,7 +125,7 @@ func (s *Storm) URL(name ...string) string {
 func (s *Storm) Recover() {
 	s.T.Helper()
 	s.Heal()
-	s.call(request{"op": "recover"}, nil)
+	s.restore("recover")
 }
 
 // Verdict stops the servers and checks the workload. The test must then assert on the result itself.

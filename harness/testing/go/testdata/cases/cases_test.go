@@ -104,6 +104,20 @@ func TestPassSkip(t *testing.T) {
 	t.Skip()
 }
 
+func TestPassSkipBeforeRecovery(t *testing.T) {
+	storm := stormglass.Start(t, "redis", out)
+	defer storm.Recover()
+	storm.Inject("network:reset=100%")
+	t.Skip()
+}
+
+func TestDeferredHeal(t *testing.T) {
+	storm := stormglass.Start(t, "redis", out)
+	defer storm.Recover()
+	storm.Inject("network:reset=100%")
+	panic("no price")
+}
+
 func TestFatal(t *testing.T) {
 	storm := stormglass.Start(t, "redis", out)
 	storm.Fault("pause=1h", func() {
