@@ -1,7 +1,9 @@
 // Stormglass for the test runner of Node.js.
 "use strict";
 
+const { AsyncResource } = require("node:async_hooks");
 const { after, before, beforeEach } = require("node:test");
+const { promisify } = require("node:util");
 const { Deployments } = require("./lib/deployment.js");
 const { StormglassError, annotate, section } = require("./lib/failure.js");
 const { createStorm } = require("./lib/storm.js");
@@ -11,6 +13,12 @@ const RUNNER = {
   isWorkerProcess: process.env.NODE_TEST_CONTEXT !== undefined,
   adviceOnConcurrency: "concurrent tests need `await stormglass(t, target)`",
 };
+
+/** @type {WeakMap<object, string | undefined>} The tests that have called `skip`. */
+const skipReasons = new WeakMap();
+
+/** Adds a hook to the file, whichever block is running. */
+const afterFile = AsyncResource.bind((/** @type {() => void} */ hook) => after(hook));
 
 /** @typedef {any} Context A `TestContext`. Its declared type lacks `error`. */
 
@@ -31,6 +39,7 @@ function failureOf(t, reported, origin) {
   return {
     error,
     origin,
+    mayBeIgnored: isWrapped && reported !== t.error,
     show(text) {
       if (isWrapped) annotate(reported, text);
       // A timeout is only a string, and a subtest has been reported already.
@@ -57,39 +66,70 @@ function afterOtherHooks(t, finish) {
   /** @type {(hook: Function, options?: object) => void} */
   t.after = (hook, options) => {
     const takesCallback = hook.length > 1;
+    const run = takesCallback ? promisify(hook) : hook;
     const guarded = async () => {
       try {
-        await hook.call(t, t);
+        await run.call(t, t);
       } catch (error) {
         await finish(error);
         throw error;
       }
     };
-    register(takesCallback ? hook : guarded, options);
+    register(guarded, options);
     moveToEnd();
   };
   moveToEnd();
 }
 
 /**
+ * Since Node.js 22, a skipped test cannot fail the run. So the runner learns of a skip only after the test is judged.
+ * @param {Context} t
+ */
+function deferSkip(t) {
+  const skip = t.skip.bind(t);
+  t.skip = (/** @type {string | undefined} */ reason) => void skipReasons.set(t, reason);
+  // With several deployments, only the first has the runner's own `skip`, and it ends last.
+  return () => skipReasons.has(t) && skip(skipReasons.get(t));
+}
+
+/**
  * @param {InstanceType<typeof Deployments>} deployments
  * @param {Context} t
  */
-function begin(deployments, t) {
+async function begin(deployments, t) {
   const beginning = deployments.begin({ name: t.fullName ?? t.name, file: fileOf(t) });
   /** @type {unknown} */
   let subtestError;
   t.afterEach((/** @type {Context} */ subtest) => {
     subtestError ??= subtest.error;
   });
+  const applySkip = deferSkip(t);
   // The test can time out during the start, so the hook must exist before that ends.
   afterOtherHooks(t, async (hookError) => {
     const test = await beginning.catch(() => undefined);
     const error = t.error ?? subtestError ?? hookError;
     const failure = error ? failureOf(t, error, deployments.site.origin) : undefined;
+    if (skipReasons.has(t) && !failure) await test?.discardFaults();
     if (test) await deployments.end(test, failure);
+    if (!failure) applySkip();
   });
-  return beginning;
+  const test = await beginning;
+  test.isSkipped = () => skipReasons.has(t);
+  return test;
+}
+
+/** @param {InstanceType<typeof Deployments>} deployments */
+async function stopShared(deployments) {
+  try {
+    await deployments.stopShared();
+  } catch (error) {
+    // Node.js 22 exits with 0 after an error in the hook of a block. Without `--test`, it also ignores that of a file.
+    process.exitCode = 1;
+    afterFile(() => {
+      throw deployments.site.error("a shared deployment has failed at its stop; see the error of its block");
+    });
+    throw error;
+  }
 }
 
 /** @type {(t: Context, target: string | URL, options?: import("./lib/types.js").SuiteOptions) => Promise<object>} */
@@ -110,7 +150,7 @@ function useStormglass(target, options = {}) {
   if (options.shared) {
     before((t) => deployments.startShared(fileOf(t)), HOOK);
     // This comes after the hooks that the block declares below, since those may need the servers.
-    Promise.resolve().then(() => after(() => deployments.stopShared(), HOOK));
+    Promise.resolve().then(() => after(() => stopShared(deployments), HOOK));
   }
   let runningName = "";
   beforeEach(async (/** @type {Context} */ t) => {

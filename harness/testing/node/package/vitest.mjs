@@ -37,6 +37,22 @@ function fullName(task) {
 
 /**
  * @param {Deployments} deployments
+ * @param {import("./lib/deployment.js").Span} span
+ * @param {{pending: boolean}} result
+ */
+async function endSkipped(deployments, span, result) {
+  await span.discardFaults();
+  try {
+    await deployments.end(span);
+  } catch (error) {
+    // Vitest drops the errors of a test that has this mark.
+    result.pending = false;
+    throw error;
+  }
+}
+
+/**
+ * @param {Deployments} deployments
  * @param {{task: any, onTestFinished: Function}} context
  */
 function begin(deployments, { task, onTestFinished }) {
@@ -46,12 +62,14 @@ function begin(deployments, { task, onTestFinished }) {
   // Unlike the teardown of a fixture, this also runs after another hook has failed.
   onTestFinished(async () => {
     const span = await beginning.catch(() => undefined);
+    if (!span) return;
+    if (task.result?.pending) return endSkipped(deployments, span, task.result);
     const error = task.result?.errors?.[earlierErrors];
     const show = (/** @type {string} */ text) => {
       error.message ??= "";
       annotate(error, text);
     };
-    if (span) await deployments.end(span, error && { error, show });
+    await deployments.end(span, error && { error, show });
   }, UNLIMITED_MS);
   return beginning;
 }

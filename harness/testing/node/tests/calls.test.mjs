@@ -20,7 +20,10 @@ test("calls answer, and bad input is refused with its reason", async (t) => {
       equal(await ask(storm, "INCR n"), ":2");
       await assert.rejects(storm.fault("pause"), /needs a function/);
       await assert.rejects(storm.inject("pause", "after:call"), /only the option/);
-      await assert.rejects(storm.eventually(() => false, { timeout: 50 }), /did not hold/);
+      for (const absent of [false, null, 0, ""]) {
+        await assert.rejects(storm.eventually(() => absent, { timeout: 50 }), /did not hold/);
+      }
+      await storm.eventually(() => equal(1, 1));
       await assert.rejects(storm.verdict(), /without a workload/);
     });
     test("ended", () => assert.rejects(storm.inject("kill"), /the test has ended/));

@@ -13,6 +13,9 @@ const END_MS = 900_000;
 /** The time in which calls belong together: one test, or the hooks of a shared deployment. */
 class Span {
   hasEnded = false;
+  isTest = false;
+  /** In node:test, a skip throws nothing, so the block of a fault must ask. */
+  isSkipped = () => false;
   /** @type {Map<number, any>} The faults whose blocks an error has left, each with that error. */
   aborted = new Map();
 
@@ -38,6 +41,13 @@ class Span {
     if (this.hasEnded) throw site.error("the test has ended before this call; it has timed out, or lacks an `await`");
     if (answer.error !== undefined) throw site.error(answer.error);
     return answer.result;
+  }
+
+  /** A fault that has met no traffic must not fail a skipped test. The second call takes that complaint. */
+  async discardFaults() {
+    if (this.hasEnded) return;
+    await within(END_MS, this.link.ask("heal", { aborted: true }), () => ({}));
+    await within(END_MS, this.link.ask("heal"), () => ({}));
   }
 
   /** @param {any} error */
@@ -137,11 +147,12 @@ class Deployments {
       throw error;
     }
     this.running = new Span(system.link, system.nodes, file);
+    this.running.isTest = true;
     return this.running;
   }
 
   /**
-   * Throws if Stormglass fails a test that the runner has passed.
+   * Throws if Stormglass fails a test that the runner may pass.
    * @param {Span} test
    * @param {import("./failure.js").Failure} [failure]
    */
@@ -153,8 +164,9 @@ class Deployments {
     if (stop) await test.link.close();
     this.running = undefined;
     this.#isBusy = false;
-    if (failure) failure.show(outcome.text);
-    else if (!outcome.passed) throw this.site.error(outcome.text);
+    const mayPass = !failure || failure.mayBeIgnored;
+    if (mayPass && !outcome.passed) throw this.site.error(outcome.text);
+    failure?.show(outcome.text);
   }
 
   /** At the top of a file, node:test starts a `before` hook without waiting for the previous one. */

@@ -47,6 +47,7 @@ function lineIn(errors, file) {
  * @typedef {object} Failure
  * @property {any} error What the test has thrown, which can be any value.
  * @property {unknown} [origin] Has the stack if `error` has none, as after a timeout.
+ * @property {boolean} [mayBeIgnored] The runner may still pass the test, as after a subtest with `todo`.
  * @property {(text: string) => void} show Adds text to the runner's own failure.
  */
 

@@ -5,6 +5,9 @@ const { CallSite } = require("./failure.js");
 const { retry } = require("./waiting.js");
 
 const EVENTUALLY_MS = 30_000;
+const OUTSIDE_TEST =
+  "`inject` needs a running test, because each test begins with all faults healed; " +
+  "call it in the test, or use `fault` with a block. Jest's concurrent tests need `stormTest(target).concurrent`";
 
 /** @typedef {import("./deployment.js").Span} Span */
 
@@ -32,6 +35,7 @@ function createStorm(current, whenStarted = current) {
     async inject(text, options) {
       const span = current();
       const site = new CallSite();
+      if (!span.isTest) throw site.error(OUTSIDE_TEST);
       const { fault, nodes, evidence } = await span.call(site, "inject", injection(site, text, options));
       const heal = async () => {
         await span.call(new CallSite(), "heal", { fault });
@@ -60,7 +64,7 @@ function createStorm(current, whenStarted = current) {
         await span.call(site, "heal", { fault, aborted: true }).catch(() => {});
         throw error;
       }
-      await heal();
+      await span.call(site, "heal", { fault, aborted: span.isSkipped() });
       return value;
     },
 

@@ -71,7 +71,7 @@ export interface Storm {
   recover(): Promise<void>;
   /** Ends the run, and checks its workload. The test then decides about the result. */
   verdict(): Promise<Verdict>;
-  /** Repeats `check` until it neither throws nor returns `false`, for `timeout` ms (default: 30,000). */
+  /** Repeats `check` until it returns a truthy value or `undefined`, for `timeout` ms (default: 30,000). */
   eventually<T>(check: () => T | Promise<T>, options?: { timeout?: number }): Promise<T>;
 }
 

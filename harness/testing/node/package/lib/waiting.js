@@ -27,7 +27,7 @@ async function within(limitMs, work, whenLate) {
 }
 
 /**
- * Repeats a check until it neither throws nor returns false.
+ * Repeats a check until it returns a truthy value or nothing.
  * @template T
  * @param {() => T | Promise<T>} check
  * @param {{timeout: number, site: import("./failure.js").CallSite, isAbandoned: () => boolean}} limits
@@ -44,7 +44,8 @@ function retry(check, { timeout, site, isAbandoned }) {
     while (!isLate && !isAbandoned()) {
       try {
         const value = await check();
-        if (value !== false) return value;
+        // A check that only asserts returns nothing.
+        if (value || value === undefined) return value;
         lastError = undefined;
       } catch (error) {
         lastError = error;
