@@ -85,6 +85,13 @@ impl Outcome {
         self.passed = !self.has_other_failure;
     }
 
+    /// Fails the test for an error of the harness, without accusing the system.
+    pub(crate) fn add_error(&mut self, error: &str) {
+        self.passed = false;
+        self.has_other_failure = true;
+        self.text = format!("{}\n{}", visible(error), self.text);
+    }
+
     /// For a test that has passed, and leaves no files.
     pub(crate) fn without_report(self) -> Self {
         Outcome { report: None, text: self.faults.lines().join("\n"), ..self }

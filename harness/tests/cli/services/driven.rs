@@ -158,3 +158,16 @@ fn a_healed_fault_excuses_no_exit_after_recovery() {
     driver.ask("", "SHUTDOWN");
     assert_eq!(driver.result(json!({"op": "end", "stop": true}))["anomaly"], "server-crash");
 }
+
+#[test]
+fn a_fault_that_cannot_be_healed_is_not_blamed_on_the_system() {
+    let Some(dir) = dir_with_redis() else { return };
+    let faults = "fault.stuck = { begin = 'touch stuck', seen = 'test -e stuck', end = 'false' }";
+    std::fs::write(dir.path().join("faults.toml"), faults).unwrap();
+    let mut driver = Driver::in_test(&dir, "redis --fault-file faults.toml");
+    driver.inject("command:stuck");
+    let outcome = driver.result(json!({"op": "end"}));
+    assert_eq!(outcome["passed"], false);
+    assert!(outcome["text"].as_str().unwrap().contains("could not be healed"), "{outcome}");
+    assert!(!outcome["text"].as_str().unwrap().contains("not-recovered"), "{outcome}");
+}

@@ -7,6 +7,7 @@ use results::run_results::Recovery;
 use serde_json::{Value as Json, json};
 
 use super::{Refusal, Session, refuse};
+use crate::engine::run::failure::ExecuteError;
 use crate::faults::runner::{Demanded, Problem, StepState};
 use crate::faults::{FaultClass, Step};
 
@@ -153,30 +154,31 @@ impl Session<'_> {
     }
 
     /// Also starts the servers that have crashed, which `recover` must not hide from a test.
-    pub(in crate::engine::run) async fn restore(&self) -> Recovery {
+    pub(in crate::engine::run) async fn restore(&self) -> Result<Recovery, ExecuteError> {
         let began = self.recorder.now();
         let states = futures_all(self.plan.nodes.iter().map(|node| self.cluster.server_state(node))).await;
         let has_exit = states.iter().flatten().any(|state| state.end.is_some());
         let is_disturbed = has_exit || self.state.borrow().is_disturbed;
-        let problem = if is_disturbed { self.heal_all().await } else { None };
+        let problem = if is_disturbed { self.heal_all().await? } else { None };
         self.state.borrow_mut().is_disturbed = problem.is_some();
-        Recovery {
+        Ok(Recovery {
             recovered: Some(problem.is_none()),
             seconds: Some(self.recorder.now().saturating_sub(began) as f64 / 1e9),
             reason: problem.unwrap_or_else(|| "every server is ready".to_owned()),
-        }
+        })
     }
 
-    async fn heal_all(&self) -> Option<String> {
+    /// Returns why the system has not recovered. It is not to blame for a fault that the harness failed to heal.
+    async fn heal_all(&self) -> Result<Option<String>, ExecuteError> {
         let runner = Arc::clone(self.runner);
-        let unhealed = match self.fault_runtime.spawn(async move { runner.heal_all().await }).await {
-            Ok(unhealed) => unhealed,
-            Err(error) => return Some(error.to_string()),
-        };
-        match unhealed.ours.first().or(unhealed.servers.first()) {
+        let unhealed = self.fault_runtime.spawn(async move { runner.heal_all().await }).await?;
+        if !unhealed.ours.is_empty() {
+            return Err(ExecuteError::Unhealed(unhealed.ours.join("; ")));
+        }
+        Ok(match unhealed.servers.first() {
             Some(problem) => Some(problem.clone()),
             None => self.await_health(&unhealed.lost).await,
-        }
+        })
     }
 
     /// Waits until every server is ready and stays up, and a failover has ended. Otherwise says what is missing.

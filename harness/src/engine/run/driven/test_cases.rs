@@ -44,15 +44,16 @@ impl Session<'_> {
             Some(Running { name: name.clone(), began: self.recorder.now(), excerpt: None });
         self.end_faults().await;
         self.expected_crashes.forget_faults();
-        let recovery = self.restore().await;
+        let obstacle = match self.restore().await {
+            Ok(recovery) if recovery.recovered == Some(true) => None,
+            Ok(recovery) => Some(recovery.reason),
+            Err(unhealed) => Some(unhealed.to_string()),
+        };
         let mut state = self.state.borrow_mut();
         state.faults.clear();
-        if recovery.recovered != Some(true) {
+        if let Some(reason) = obstacle {
             state.test = None;
-            return refuse(format!(
-                "the deployment has not recovered from an earlier test: {}",
-                recovery.reason
-            ));
+            return refuse(format!("the deployment has not recovered from an earlier test: {reason}"));
         }
         state.tests_begun += 1;
         let excerpt = Excerpt::begin(self.recorder, &self.plan.nodes, state.tests_begun);
@@ -65,13 +66,19 @@ impl Session<'_> {
         let excerpt = self.state.borrow_mut().test.as_mut().and_then(|test| test.excerpt.take());
         let Some(excerpt) = excerpt else { return refuse("no test has begun") };
         let faults = self.record_end(failure).await;
-        record_event(self.recorder, &self.restore().await);
+        let restored = self.restore().await;
+        if let Ok(recovery) = &restored {
+            record_event(self.recorder, recovery);
+        }
         self.state.borrow_mut().faults.clear();
         let judged = excerpt.judge(self.plan, self.recorder, faults).await;
         self.state.borrow_mut().test = None;
-        let (outcome, fingerprints) =
+        let (mut outcome, fingerprints) =
             judged.or_else(|error| refuse(format!("cannot judge the test: {error}")))?;
         self.driven.link.notes().reported.extend(fingerprints);
+        if let Err(unhealed) = restored {
+            outcome.add_error(&secrets(self.plan).mask(&unhealed.to_string()));
+        }
         Ok(json!(outcome))
     }
 

@@ -51,7 +51,7 @@ impl Phases<'_> {
             biased;
             () = self.interrupt.raised() => {}
             recovery = session.restore() => {
-                record_event(self.recorder, &recovery);
+                record_event(self.recorder, &recovery?);
                 self.phase(phase::DONE);
             }
         }
