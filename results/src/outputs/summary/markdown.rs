@@ -121,8 +121,8 @@ impl FullSummary<'_> {
         let _ = writeln!(out, "Coverage: {}\n", markdown(&coverage.reason, 1000));
         if !coverage.faults.is_empty() {
             out.push_str(
-                "| fault | requested | installed | skipped | indeterminate | healed | ok while active \
-                 | changes while active |\n",
+                "| fault | requested | injected | skipped | indeterminate | healed | served meanwhile \
+                 | changes among them |\n",
             );
             out.push_str("|---|---|---:|---:|---:|---:|---:|---:|\n");
             for fault in &coverage.faults {

@@ -215,7 +215,7 @@ impl FullSummary<'_> {
         if results.stopped_at_proof() {
             let injected = coverage.faults.iter().filter(|fault| fault.installed > 0);
             let lines =
-                injected.map(|it| format!("{}: {} installed", self.fault_name(&it.class), it.installed));
+                injected.map(|it| format!("{}: {} injected", self.fault_name(&it.class), it.installed));
             return screen.row("faults", limited(lines.collect()), 2);
         }
         let verdict = match coverage.verdict {
@@ -333,7 +333,7 @@ fn is_irregular(fault: &FaultCoverage) -> bool {
 }
 
 fn fault_line(name: &str, fault: &FaultCoverage, served: Option<Served>) -> String {
-    let mut line = format!("{name}: {} installed, {} healed", fault.installed, fault.healed);
+    let mut line = format!("{name}: {} injected, {} healed", fault.installed, fault.healed);
     for (count, what) in [(fault.skipped, "skipped"), (fault.indeterminate, "indeterminate")] {
         if count > 0 {
             let _ = write!(line, ", {count} {what}");
@@ -341,7 +341,7 @@ fn fault_line(name: &str, fault: &FaultCoverage, served: Option<Served>) -> Stri
     }
     if let Some(Served { ok, changes }) = served {
         let plural = if changes == 1 { "" } else { "s" };
-        let _ = write!(line, ", {ok} ok while active ({changes} change{plural})");
+        let _ = write!(line, ", {ok} served meanwhile ({changes} change{plural})");
     }
     // The restarts of a rolling fault have the class `terminate`.
     if !fault.requested && !name.contains("(rolling-") {

@@ -48,7 +48,7 @@ fn terminal_summary_matches_snapshot() {
 
   checkers   ✕ invalid: set
   coverage   insufficient: The fault `kill` was requested but never tried.
-             kill: 0 installed, 0 healed
+             kill: 0 injected, 0 healed
   operations 33: 90.9 % ok, 6.1 % failed, 3.0 % unknown in 0.0 s; write p50 1.0 ms, p99 1.0 ms
   next       Check that a write is on disk and on enough replicas before it is acknowledged.
   report     runs/latest/report.html
