@@ -545,11 +545,15 @@ pub fn log_tail(log: &Path) -> String {
     tail_until(log, u64::MAX)
 }
 
-/// Returns the last lines of a process whose successor was started when the log had `length` bytes.
-pub(crate) fn log_tail_before(log: &Path, length: u64) -> String {
+/// Returns the last lines of a process whose successor was started when the log had `length` bytes. `successor`
+/// is the offset of the first line that is known to be from that successor.
+pub(crate) fn log_tail_before(log: &Path, length: u64, successor: Option<u64>) -> String {
+    let end = successor.unwrap_or(u64::MAX);
     let (later, _) = read_log(log, Some(length)).unwrap_or_default();
+    let own_bytes = usize::try_from(end.saturating_sub(length)).unwrap_or(usize::MAX);
+    let later = later.get(..own_bytes).unwrap_or(&later);
     // The last lines can reach the log after the news of the next start.
-    if results::internal::has_trace(&later) { log_tail(log) } else { tail_until(log, length) }
+    tail_until(log, if results::internal::has_trace(later) { end } else { length.min(end) })
 }
 
 fn tail_until(log: &Path, end: u64) -> String {
@@ -576,9 +580,15 @@ mod tests {
         let log = tempfile::NamedTempFile::new().unwrap();
         let crash = "w.rb:3: no such job (RuntimeError)\n\tfrom w.rb:9";
         std::fs::write(&log, format!("{crash}\n{}", "starting\n".repeat(20))).unwrap();
-        assert_eq!(log_tail_before(log.path(), crash.len() as u64 + 1), crash);
+        assert_eq!(log_tail_before(log.path(), crash.len() as u64 + 1, None), crash);
 
         std::fs::write(&log, format!("ready\n{crash}\n")).unwrap();
-        assert!(log_tail_before(log.path(), "ready\n".len() as u64).ends_with(crash));
+        assert!(log_tail_before(log.path(), "ready\n".len() as u64, None).ends_with(crash));
+
+        std::fs::write(&log, format!("{crash}\nw.rb:1: refused (IOError)\n\tfrom w.rb:2\n")).unwrap();
+        let successor = crash.len() as u64 + 1;
+        for news in [0, successor, successor + 9] {
+            assert_eq!(log_tail_before(log.path(), news, Some(successor)), crash);
+        }
     }
 }

@@ -13,6 +13,9 @@ use crate::nodes::ServerState;
 
 /// A shell and a container runtime report the signal N as this exit code plus N.
 const SIGNAL_BASE: i32 = 128;
+/// No fault sends these.
+const FATAL_SIGNALS: [Signal; 6] =
+    [Signal::SIGSEGV, Signal::SIGABRT, Signal::SIGBUS, Signal::SIGILL, Signal::SIGFPE, Signal::SIGTRAP];
 
 /// What the run knows about a member.
 #[derive(Clone, Debug, Default)]
@@ -80,9 +83,12 @@ impl Life {
         let stays_down = !restart.is_some_and(|policy| policy.after_success);
         self.is_finished = member.last_exit == Some(0) && stays_down && !is_ours && !self.has_listened;
         self.has_finished_late |= self.is_finished && self.is_under_test;
+        // The platform reports an end late, so a fault can aim at a container that has just crashed. A panic shows in
+        // the log, but these signals may leave no other trace.
+        let has_crashed = FATAL_SIGNALS.iter().any(|signal| cause == CrashCause::signal(signal.as_str()));
         let end = End { start: self.starts, cause, is_ours, at: Instant::now() };
         self.end = Some(end.clone());
-        (!is_ours && !self.is_finished).then_some(end)
+        (has_crashed || !is_ours && !self.is_finished).then_some(end)
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -144,6 +150,18 @@ mod tests {
         assert!(life.state().ended_by_us);
         assert!(life.update(member("c", false, Some(1)), None).is_some());
         assert_eq!(life.problem().as_deref(), Some("exited (exit code 1)"));
+    }
+
+    #[test]
+    fn a_fault_hides_no_fatal_signal() {
+        for (code, is_crash) in [(139, true), (134, true), (137, false), (143, false), (2, false), (0, false)]
+        {
+            for next in [member("a", false, Some(code)), member("b", true, Some(code))] {
+                let mut life = Life { doomed: Some(1), ..Life::default() };
+                life.update(member("a", true, None), None);
+                assert_eq!(life.update(next, None).is_some(), is_crash, "{code}");
+            }
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `platform` | **start here**: a member, and what Docker and Kubernetes must do with it |
 //! | `node`, `life`, `sidecar` | the tasks of a node, the starts and ends of its container, and its agents |
+//! | `member_log` | the output of a member, and where that of its latest start begins |
 //! | `prerequisites` | the order in which containers start again |
 //! | `router` | the way of the clients to the members |
 //! | `inventory`, `usual_clients` | what a member runs; the clients in its image, which know its settings |
@@ -20,6 +21,7 @@ mod engine;
 mod error;
 mod inventory;
 mod life;
+mod member_log;
 mod names;
 mod node;
 mod platform;

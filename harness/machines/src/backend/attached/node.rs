@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::AttachError;
 use super::life::Life;
+use super::member_log::MemberLog;
 use super::platform::{Duty, Member, Platform, append};
 use super::prerequisites::Prerequisites;
 use super::sidecar::{Attachment, MAX_STARTS, Sidecar};
@@ -99,12 +100,12 @@ impl AttachedNode {
         append(&self.log(), b"");
         tasks.spawn(async move {
             let errors = node.dir.join(AGENT_LOG);
-            let log = node.log();
+            let log = MemberLog::new(node.log());
             let sidecars = node.sidecars.iter().map(|sidecar| {
                 sidecar.keep(&node.name, node.platform.as_ref(), node.member.clone(), &errors, &changed)
             });
             tokio::join!(
-                node.follow(&on_crash, &changed),
+                node.follow(&log, &on_crash, &changed),
                 node.platform.copy_logs(&node.name, node.member.clone(), &log),
                 node.keep_clock(),
                 futures_all(sidecars),
@@ -116,7 +117,7 @@ impl AttachedNode {
         self.dir.join(LOG)
     }
 
-    async fn follow(&self, on_crash: &OnCrash, changed: &Notify) {
+    async fn follow(&self, output: &MemberLog, on_crash: &OnCrash, changed: &Notify) {
         let mut members = self.member.clone();
         let mut reports = JoinSet::new();
         // The length of the log at the latest restart.
@@ -142,10 +143,14 @@ impl AttachedNode {
                 let log = self.log();
                 let on_crash = Arc::clone(on_crash);
                 let restart_offset = Arc::clone(&restart_offset);
+                let output = output.clone();
+                let lives = self.life.subscribe();
                 reports.spawn(async move {
                     sleep(LOG_DELAY).await;
+                    let now = lives.borrow().clone();
+                    let successor = output.beginning_of(&now.member.life).filter(|_| now.starts > end.start);
                     let tail = match restart_offset.load(Relaxed) {
-                        offset if offset > own_offset => log_tail_before(&log, offset),
+                        offset if offset > own_offset => log_tail_before(&log, offset, successor),
                         _ => log_tail(&log),
                     };
                     on_crash(&name, &Crashed { pid: end.start, process: None, cause: end.cause }, &tail);

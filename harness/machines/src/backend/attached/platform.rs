@@ -11,6 +11,7 @@ use targets::internal::attached::Invocation;
 use tokio::sync::watch;
 
 use super::AttachError;
+use super::member_log::MemberLog;
 use crate::agent::{AgentNode, Pipe};
 
 /// How many lines of an earlier log a run copies from a member that was running already.
@@ -123,7 +124,7 @@ pub(super) trait Platform: Inventory {
     async fn replace(&self, node: &str, member: &Member) -> Result<(), AttachError>;
 
     /// Appends the output of a node's containers to `log`, until the future is dropped.
-    async fn copy_logs(&self, node: &str, member: watch::Receiver<Member>, log: &Path);
+    async fn copy_logs(&self, node: &str, member: watch::Receiver<Member>, log: &MemberLog);
 
     /// Returns the variables and the command of a member, with those of its image, if the platform knows them.
     async fn invocation(&self, _member: &Member) -> Option<Invocation> {

@@ -30,6 +30,7 @@ use tokio::sync::watch::{Receiver, Sender};
 use tokio::task::JoinSet;
 
 use super::AttachError;
+use super::member_log::MemberLog;
 use super::platform::{Duty, Member, Platform, Profiles, Started};
 use crate::agent::{AgentNode, Pipe};
 use crate::backend::docker::CleanupProcess;
@@ -221,7 +222,7 @@ impl Platform for Engine {
         Ok(successor::remove_predecessor(&self.docker, &member.id).await?)
     }
 
-    async fn copy_logs(&self, _node: &str, member: Receiver<Member>, log: &Path) {
+    async fn copy_logs(&self, _node: &str, member: Receiver<Member>, log: &MemberLog) {
         watch::copy_logs(&self.docker, member, self.ownership, log).await;
     }
 

@@ -1,7 +1,6 @@
 //! Follows the state and the output of containers.
 
 use std::collections::{BTreeMap, HashMap};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -17,7 +16,8 @@ use tokio::sync::watch::Receiver;
 use tokio::time::{sleep, timeout};
 
 use super::{Engine, Ownership, Slot, security};
-use crate::backend::attached::platform::{EARLIER_LINES, Member, append};
+use crate::backend::attached::member_log::MemberLog;
+use crate::backend::attached::platform::{EARLIER_LINES, Member};
 use crate::backend::docker::engine::is_gone;
 
 /// Without an event for this long, all containers are inspected, in case the stream has broken.
@@ -177,7 +177,7 @@ pub(super) async fn copy_logs(
     docker: &Docker,
     mut members: Receiver<Member>,
     ownership: Ownership,
-    log: &Path,
+    log: &MemberLog,
 ) {
     let mut tail = if ownership == Ownership::Own { "all" } else { EARLIER_LINES };
     let mut copied_until = Vec::new();
@@ -187,11 +187,16 @@ pub(super) async fn copy_logs(
         let options = LogsOptionsBuilder::new().follow(true).stdout(true).stderr(true).timestamps(true);
         let mut lines = docker.logs(&member.id, Some(options.tail(tail).since(since).build()));
         let skipped_until = copied_until.clone();
+        let mut silent_life = Some(member.life.clone());
         while let Some(Ok(output)) = lines.next().await {
             let bytes = output.into_bytes();
             let (time, line) = bytes.split_at(bytes.iter().position(|byte| *byte == b' ').unwrap_or(0));
             if *time > *skipped_until {
-                append(log, line.get(1..).unwrap_or_default());
+                // A life is named by the time of its start.
+                if let Some(life) = silent_life.take_if(|life| time >= life.as_bytes()) {
+                    log.begin(life);
+                }
+                log.append(line.get(1..).unwrap_or_default());
                 copied_until = copied_until.max(time.to_vec());
             }
         }

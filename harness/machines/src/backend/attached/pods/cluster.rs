@@ -27,7 +27,8 @@ use super::streams::Stream;
 use super::{Listing, Pods, list_pods, path_of_pods, path_of_selection};
 use crate::agent::Pipe;
 use crate::agent::sidecar_args::SidecarArgs;
-use crate::backend::attached::platform::{Duty, EARLIER_LINES, Member, Platform, Profiles, Started, append};
+use crate::backend::attached::member_log::MemberLog;
+use crate::backend::attached::platform::{Duty, EARLIER_LINES, Member, Platform, Profiles, Started};
 use crate::backend::attached::{AttachError, Options};
 use crate::backend::kubectl::{parse, text};
 
@@ -287,7 +288,7 @@ impl Platform for Cluster {
         self.call(&format!("delete {node}"), delete).await
     }
 
-    async fn copy_logs(&self, node: &str, _: Receiver<Member>, log: &Path) {
+    async fn copy_logs(&self, node: &str, _: Receiver<Member>, log: &MemberLog) {
         let Ok(slot) = self.slot(node) else { return };
         let mut pods = slot.pod.subscribe();
         let mut followed = BTreeSet::new();
@@ -308,9 +309,11 @@ impl Platform for Cluster {
                 let container = text(&status["name"]);
                 let args =
                     ["logs", text(&pod["metadata"]["name"]), "--container", container, "--follow", &tail];
-                let prefix = if status["name"] == *main { String::new() } else { format!("[{container}] ") };
+                let is_main = status["name"] == *main;
+                let life = is_main.then(|| text(&status["containerID"]).to_owned());
+                let prefix = if is_main { String::new() } else { format!("[{container}] ") };
                 if let Ok(stream) = Stream::open(&self.pods.kubectl, &args, Stdio::null()) {
-                    copies.spawn(copy_lines(stream, prefix, log.to_owned()));
+                    copies.spawn(copy_lines(stream, prefix, life, log.clone()));
                 }
             }
             "--tail=-1".clone_into(&mut tail);
@@ -322,9 +325,12 @@ impl Platform for Cluster {
     }
 }
 
-async fn copy_lines(stream: Stream, prefix: String, log: PathBuf) {
+async fn copy_lines(stream: Stream, prefix: String, mut life: Option<String>, log: MemberLog) {
     let mut lines = BufReader::new(stream).split(b'\n');
     while let Ok(Some(line)) = lines.next_segment().await {
-        append(&log, &[prefix.as_bytes(), &line, b"\n"].concat());
+        if let Some(life) = life.take() {
+            log.begin(life);
+        }
+        log.append(&[prefix.as_bytes(), &line, b"\n"].concat());
     }
 }
