@@ -93,3 +93,20 @@ def test_the_next_test_works_after_a_timeout_in_any_call(project):
     assert results.pop("first") == results.pop("last") == "passed"
     assert list(results.values()) == ["error"] * 2 + ["failure"] * 4
     assert all("Timeout" in project.text[name] for name in results)
+
+
+def test_a_fault_of_a_wider_fixture_is_not_silently_healed(project):
+    project.tests("""
+        pytestmark = pytest.mark.stormglass("redis", scope="module")
+        @pytest.fixture(scope="module")
+        def outage(module_storm):
+            with module_storm.fault("pause"):
+                yield
+        @pytest.fixture
+        def own_outage(module_storm):
+            module_storm.inject("pause")
+        def test_wide(outage): pass
+        def test_narrow(own_outage): pass
+    """)
+    assert project.run() == {"wide": "error", "narrow": "passed"}
+    assert "outside a test" in project.text["wide"]

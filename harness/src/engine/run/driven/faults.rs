@@ -48,6 +48,12 @@ impl Session<'_> {
         self.active_faults() > 0
     }
 
+    /// Returns the oldest fault that has not ended, as it was written.
+    pub(super) fn active_fault(&self) -> Option<String> {
+        let state = self.state.borrow();
+        state.faults.iter().find(|fault| !fault.step.has_ended()).map(|fault| fault.text.clone())
+    }
+
     fn active_faults(&self) -> usize {
         self.state.borrow().faults.iter().filter(|fault| !fault.step.has_ended()).count()
     }

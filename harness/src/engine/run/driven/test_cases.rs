@@ -42,6 +42,7 @@ impl Session<'_> {
         let name = shorten(&secrets(self.plan).mask(name), MAX_NAME_CHARS);
         self.state.borrow_mut().test =
             Some(Running { name: name.clone(), began: self.recorder.now(), excerpt: None });
+        let earlier_fault = self.active_fault();
         self.end_faults().await;
         self.expected_crashes.forget_faults();
         let obstacle = match self.restore().await {
@@ -54,6 +55,14 @@ impl Session<'_> {
         if let Some(reason) = obstacle {
             state.test = None;
             return refuse(format!("the deployment has not recovered from an earlier test: {reason}"));
+        }
+        // The test would pass without the fault that its author expects.
+        if let Some(text) = earlier_fault {
+            state.test = None;
+            return refuse(format!(
+                "the fault `{text}` was injected outside a test, but each test begins with all faults healed; inject \
+                 it in the test"
+            ));
         }
         state.tests_begun += 1;
         let excerpt = Excerpt::begin(self.recorder, &self.plan.nodes, state.tests_begun);
