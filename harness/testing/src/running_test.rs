@@ -93,8 +93,10 @@ impl Drop for RunningTest {
         let stop = self.afterwards == Afterwards::Stop;
         let judgement = self.deployment().judge(json!({"op": "end", "failure": failure, "stop": stop}));
         let section = format!("\n{HEADING}\n{}", judgement.text);
+        // The test may have handled a recorded error, which has cut its faults short and left them unverified.
+        let has_failed = !judgement.passed || self.error.get().is_some();
         // A second panic would abort the process, with all its tests.
-        if !judgement.passed && !thread::panicking() {
+        if has_failed && !thread::panicking() {
             // Unwinding discards the error that the test is returning.
             if let Some(error) = self.error.get() {
                 eprintln!("Error: {}", error.message);

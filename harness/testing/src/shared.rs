@@ -2,7 +2,7 @@
 
 use std::ffi::c_int;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use serde_json::json;
 
@@ -16,7 +16,7 @@ use crate::storm::Storm;
 /// The exit code of Rust's test harness after a failure.
 const TESTS_FAILED: c_int = 101;
 
-static STARTED: Mutex<Vec<Arc<Deployment>>> = Mutex::new(Vec::new());
+static STARTED: Mutex<Vec<Weak<Deployment>>> = Mutex::new(Vec::new());
 
 // SAFETY: These are the signatures in the C library, and both functions accept any argument of these types.
 unsafe extern "C" {
@@ -71,18 +71,19 @@ impl Shared {
     }
 }
 
-fn stop_at_exit(deployment: &Arc<Deployment>) {
+/// Judges the deployment when the process exits, unless it has been dropped.
+pub(crate) fn stop_at_exit(deployment: &Arc<Deployment>) {
     let mut started = lock(&STARTED);
     if started.is_empty() {
         let status = atexit(stop_all);
         assert!(status == 0, "stormglass: cannot register the stop of the shared deployment");
     }
-    started.push(Arc::clone(deployment));
+    started.push(Arc::downgrade(deployment));
 }
 
 extern "C" fn stop_all() {
     let mut has_failed = false;
-    for deployment in lock(&STARTED).drain(..) {
+    for deployment in lock(&STARTED).iter().filter_map(Weak::upgrade) {
         let judgement = deployment.judge(json!({"op": "stop"}));
         deployment.link.close();
         if !judgement.passed {

@@ -12,6 +12,7 @@ use crate::deployment::{Deployment, or_fail};
 use crate::fault::{Fault, FaultGuard};
 use crate::options::Options;
 use crate::running_test::{Afterwards, RunningTest};
+use crate::shared::stop_at_exit;
 
 const CONDITION_POLL: Duration = Duration::from_millis(50);
 
@@ -35,6 +36,8 @@ impl Storm {
     #[track_caller]
     pub fn start(target: impl Into<Options>) -> Self {
         let deployment = or_fail(Deployment::start(&target.into()));
+        // A `Storm` in a static or in a detached thread is never dropped.
+        stop_at_exit(&deployment);
         Storm { test: RunningTest::begin(&deployment, Afterwards::Stop) }
     }
 

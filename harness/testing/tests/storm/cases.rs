@@ -140,6 +140,21 @@ fn no_traffic() {
 
 #[test]
 #[ignore = "a case"]
+fn handled_error() {
+    let storm = Storm::start("redis");
+    let _reset = storm.fault("network:reset=100%");
+    assert!(storm.check("seven".parse::<u8>()).is_err());
+}
+
+#[test]
+#[ignore = "a case"]
+fn never_dropped() {
+    let storm = Box::leak(Box::new(Storm::start("redis")));
+    storm.inject("network:reset=100%");
+}
+
+#[test]
+#[ignore = "a case"]
 fn unknown_flag() {
     let _storm = Storm::start(Options::new("redis").args(["--colour-me"]));
 }

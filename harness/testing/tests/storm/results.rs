@@ -43,6 +43,8 @@ fn a_failure_says_why() {
         ("bare_error", ["no price", "active faults: pause"]),
         ("caught_panic", ["another", "healed faults: pause"]),
         ("no_traffic", ["cases.rs:", "affected no connection"]),
+        ("handled_error", ["InvalidDigit", "report: "]),
+        ("never_dropped", ["1 passed", "affected no connection"]),
         ("unknown_flag", ["cases.rs:", "--colour-me"]),
         ("no_program", ["cases.rs:", "set STORMGLASS to its path"]),
         ("second_begin", ["cases.rs:", "call `begin` once"]),
