@@ -3,11 +3,16 @@
 use checkers::History;
 use disk::internal::FilePoint;
 use results::headline::Headline;
-use results::internal::FaultEffect;
+use results::internal::{Failure, FaultEffect};
 use results::nemesis::events::phase;
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 
 use crate::drivers::varieties::varieties_until;
+
+/// Returns whether the time of a failure can come before its cause. That of an unfinished job is its last trace.
+pub(crate) fn precedes_its_cause(failure: &Failure) -> bool {
+    matches!(failure.name.as_str(), "lost-job" | "stuck-job")
+}
 
 /// Times are in milliseconds since the start of the load.
 #[derive(Clone, Debug, Default)]

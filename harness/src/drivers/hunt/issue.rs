@@ -17,6 +17,7 @@ use results::store::write_atomic;
 use results::text::visible_lines;
 
 use super::{Hunter, plain_steps};
+use crate::drivers::failure_search::moment::precedes_its_cause;
 use crate::drivers::failure_search::shrink::case::CaseRun;
 use crate::drivers::suite::home::started_in;
 use crate::drivers::suite::shrunk::{RUN, SCHEDULE};
@@ -70,6 +71,9 @@ pub(super) fn aftermath(failure: &Failure, results: &RunResults, history: &Histo
         _ if failure.kind == FailureKind::SeveralPrimaries => {
             format!("For as long as the run waited. {when}, several nodes still claimed to be primary.")
         }
+        (_, Some(_), _) | (_, _, Some(_)) if failure.kind == FailureKind::LogError => {
+            "Not known: the run also has a lasting anomaly, which may have another cause.".to_owned()
+        }
         (_, Some((name, time)), _) => {
             format!("Yes. {when}, an operation showed the anomaly \"{name}\" at {}.", moment(time))
         }
@@ -92,7 +96,9 @@ impl Issue<'_> {
         let log = NemesisLog::of(history);
         let unknown =
             "Not known: the run ended when the violation was proven. Add --keep-going to see what follows.";
-        let until = account.explanation.time.filter(|_| results.recovery.recovered != Some(false));
+        let is_open_ended =
+            results.recovery.recovered == Some(false) || precedes_its_cause(&self.case_run.failure);
+        let until = account.explanation.time.filter(|_| !is_open_ended);
         // The other faults of the run belong to other trials, and the account says how long the damage was watched.
         let is_of_store = !self.finding.is_of_scenario();
         let without_stormglass = match is_of_store {

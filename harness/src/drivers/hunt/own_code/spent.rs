@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use results::internal::{FollowUp, Hunt, Weight};
 
 use super::points;
-use crate::drivers::failure_search::moment::Moment;
+use crate::drivers::failure_search::moment::{Moment, precedes_its_cause};
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::varieties::variety;
 use crate::engine::plan::Plan;
-use crate::faults::{Fault, Step};
+use crate::faults::{Fault, FaultClass, Step};
 
 /// In ms. A write that a fault loses can have been acknowledged this long before it.
 const JUST_BEFORE: u64 = 100;
@@ -88,8 +88,9 @@ impl Spent {
         else {
             return;
         };
-        let Some(step) = suspect(plan, &failure.moment).filter(|step| !self.has(step, &self.on_own_code))
-        else {
+        let later = later_suspect(plan, &failure.moment).filter(|_| precedes_its_cause(failure));
+        let step = later.or_else(|| suspect(plan, &failure.moment));
+        let Some(step) = step.filter(|step| !self.has(step, &self.on_own_code)) else {
             return;
         };
         let kind = Kind::of(step);
@@ -133,4 +134,15 @@ fn suspect<'p>(plan: &'p Plan, moment: &Moment) -> Option<&'p Step> {
     let (id, _) =
         earlier().rfind(|(_, began)| *began <= moment.since_ms + JUST_BEFORE).or(earlier().next())?;
     plan.schedule.steps.iter().find(|step| step.id == *id)
+}
+
+/// Returns the first step that was not over at the time of the failure, and does more than delay the work.
+fn later_suspect<'p>(plan: &'p Plan, moment: &Moment) -> Option<&'p Step> {
+    moment.began_ms.iter().find_map(|(id, began)| {
+        let step = plan.schedule.steps.iter().find(|step| step.id == *id)?;
+        let is_over = began.saturating_add(step.for_ms) < moment.at_ms.saturating_sub(JUST_BEFORE);
+        let is_delay = matches!(step.fault.class(), FaultClass::Pause | FaultClass::Network)
+            && !step.fault.acts_on_connections();
+        (!is_over && !is_delay).then_some(step)
+    })
 }

@@ -102,6 +102,25 @@ fn a_fault_that_has_shown_its_finding_is_left_out_only_on_that_part() {
 }
 
 #[test]
+fn a_job_is_not_lost_by_a_fault_that_was_over_before_it() {
+    with_plan("", "", |plan, drawer| {
+        let kills = |step: &Step| {
+            step.fault.class() == FaultClass::Kill && step.place_name() == Some("broker") && !step.has_point()
+        };
+        let earlier = runs(plan, drawer, Pace::Busy, 4);
+        let run = earlier.iter().find(|run| kills(&run.scenario.steps()[0])).unwrap();
+        let mut failure = Failure::new(FailureKind::Anomaly, "jobs", String::new());
+        failure.name = "lost-job".to_owned();
+        let began_ms = vec![(1, 0), (0, 95_000)];
+        let moment = Moment { at_ms: 90_000, since_ms: 90_000, began_ms, ..Moment::default() };
+        let sample = Sample { failures: vec![Sighting { failure, moment }], ..Sample::default() };
+        let mut hunt = Hunt::default();
+        plan.note_failures(run, &sample, &FollowUp::Needless, &mut hunt);
+        assert_eq!(Vec::from_iter(hunt.spent_faults), ["kill of broker-1"]);
+    });
+}
+
+#[test]
 fn a_lost_run_does_not_end_the_trials_at_calls() {
     with_plan("", "", |_, drawer| {
         let mut plan = OwnCode::of(drawer.menu).unwrap();
