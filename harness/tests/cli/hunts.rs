@@ -227,7 +227,7 @@ fn a_server_that_cannot_restart_is_repeated_from_its_folder_alone() {
     assert!(fs::read_to_string(sent.join("ISSUE.md")).unwrap().contains("store 7.1-beta"));
     assert!(sent.join("run/nodes/n1/server.log").is_file() && !sent.join("run/nodes/n1/data").exists());
     let said = execute(&sent, "confirm . --jobs 1").with_code(1).stdout;
-    assert!(said.starts_with("not fixed: no-restart"), "{said}");
+    assert!(said.contains("tests the copies") && said.contains("\nnot fixed: no-restart"), "{said}");
 }
 
 #[test]
