@@ -22,6 +22,7 @@
 //! ```
 
 mod answers;
+mod at_exit;
 mod deployment;
 mod error;
 mod failure;

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use serde_json::{Value as Json, json};
 
 use crate::answers::{Endpoint, WorkloadVerdict};
+use crate::at_exit::stop_at_exit;
 use crate::deployment::{Deployment, or_fail};
 use crate::fault::{Fault, FaultGuard};
 use crate::options::Options;
 use crate::running_test::{Afterwards, RunningTest};
-use crate::shared::stop_at_exit;
 
 const CONDITION_POLL: Duration = Duration::from_millis(50);
 

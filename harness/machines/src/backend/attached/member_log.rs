@@ -1,9 +1,8 @@
 //! The log of a member, which has the output of all its starts.
 
-use std::path::PathBuf;
+use std::io::Write;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-
-use super::platform::append;
 
 #[derive(Clone)]
 pub(super) struct MemberLog {
@@ -37,4 +36,10 @@ impl MemberLog {
         let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         latest.as_ref().filter(|first| first.life == life).map(|first| first.offset)
     }
+}
+
+/// Appends a line to a log. A log that cannot be written must not end the run.
+pub(super) fn append(log: &Path, line: &[u8]) {
+    let file = std::fs::File::options().create(true).append(true).open(log);
+    let _ = file.and_then(|mut file| file.write_all(line));
 }

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::AttachError;
 use super::life::Life;
-use super::member_log::MemberLog;
-use super::platform::{Duty, Member, Platform, append};
+use super::member_log::{MemberLog, append};
+use super::platform::{Duty, Member, Platform};
 use super::prerequisites::Prerequisites;
 use super::sidecar::{Attachment, MAX_STARTS, Sidecar};
 use crate::agent::AgentNode;

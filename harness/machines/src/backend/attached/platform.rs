@@ -150,10 +150,3 @@ pub(super) struct Started {
     /// For the stored run.
     pub(super) description: String,
 }
-
-/// Appends a line to a log. A log that cannot be written must not end the run.
-pub(super) fn append(log: &Path, line: &[u8]) {
-    use std::io::Write;
-    let file = std::fs::File::options().create(true).append(true).open(log);
-    let _ = file.and_then(|mut file| file.write_all(line));
-}

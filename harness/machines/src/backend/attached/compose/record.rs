@@ -11,7 +11,7 @@ use results::store::file::NODES;
 
 use super::Project;
 use crate::backend::attached::engine::SERVICE;
-use crate::backend::attached::platform::append;
+use crate::backend::attached::member_log::append;
 use crate::backend::kubectl::{list, text};
 use crate::host_info;
 
