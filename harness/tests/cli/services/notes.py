@@ -51,6 +51,9 @@ class Notes(BaseHTTPRequestHandler):
         if not self.path.startswith("/notes"):
             return self.answer(200 if self.path.startswith("/seats/") else 404, SEATS[self.path])
         notes = NOTES[:]
+        if MODE == "counts-later":
+            time.sleep(0.05)
+            return self.answer(200, notes, [("X-Total-Count", len(NOTES))])
         end = int(self.path.partition("=")[2] or 0) + PAGE
         signs = {"correct": [("Link", f'</notes?from={end}>; rel="next"')], "total": [("X-Total-Count", len(notes))]}
         return self.answer(200, notes[end - PAGE : end], signs.get(MODE, []) if notes[end:] else [])

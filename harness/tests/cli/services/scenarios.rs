@@ -127,6 +127,7 @@ fn a_list_with_pages_is_not_lost_data() {
         format!("notes.toml -f none -t 1s -r 100 --min-operations 60 --op-timeout 1m --opt mode={mode}")
     };
     run(&dir, &line("correct")).with_code(0);
+    run(&dir, &line("counts-later")).with_code(0);
     assert_says(&run(&dir, &line("total")).with_code(2), "x-total-count");
     assert_says(&run(&dir, &line("capped")), "a page limit is the likely cause");
     assert_says(&execute(&dir, "try notes.toml --opt mode=capped").with_code(1), "page");

@@ -276,6 +276,10 @@ impl Sender {
         };
         if !is_true(&next) {
             let announcement = page.announcement(request.next.as_ref().map_or("", |next| &next.text));
+            // The total often comes from a second query, which may count a later write.
+            if announcement.is_some() && !(self.is_quiet)() {
+                return Err(ClientError::contention(CHANGING_PAGES).into());
+            }
             return announcement.map_or(Ok(None), |how| Err(partial(&how)));
         }
         if let Some(cursor) = &request.cursor {
