@@ -70,7 +70,8 @@ def test_nothing_is_left(project, ending, fault, scope, workers):
     # A runner that ends in order waits for the clean-up.
     is_orderly = exit_code > 0 and not workers
     eventually(lambda: not project.processes(), within=0 if is_orderly else 60)
-    assert not sockets & listeners(port)
+    # A process that exits loses its environment before its sockets.
+    eventually(lambda: not sockets & listeners(port), within=0 if is_orderly else 60)
     assert str(project.path) not in Path("/proc/self/mountinfo").read_text()
     if exit_code == 1:
         assert f"active faults: {fault}" in project.output()

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{assert_says, installed, run};
+use super::{assert_says, execute, installed, run};
 use crate::program::TestDir;
 use crate::verdicts::dir_with_redis;
 
@@ -76,5 +76,5 @@ fn fault_can_name_a_node_of_any_target() {
 fn rabbitmq_starts_with_the_node_names_of_a_role() {
     let dir = TestDir::new();
     dir.file("service.toml", "workloads = ['queue']\nclient.role = 'mq'\nrole.mq.target = 'rabbitmq'");
-    run(&dir, "service.toml --faults none -t 1s").without_violation();
+    execute(&dir, "run service.toml --faults none -t 1s").without_violation();
 }
