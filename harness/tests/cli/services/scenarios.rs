@@ -58,7 +58,9 @@ fn cuts_show_half_an_order_and_a_hidden_error() {
 #[test]
 fn harmless_habits_pass() {
     let Some(dir) = project("") else { return };
-    run(&dir, &format!("{SHOP} {ONCE} --opt traits={HABITS},late-worker")).with_code(0);
+    // The rate limit can spoil a try, and a pair without any other gives `unknown`.
+    let thrice = ONCE.replace("tries=1", "tries=3");
+    run(&dir, &format!("{SHOP} {thrice} --opt traits={HABITS},late-worker")).with_code(0);
     run(&dir, &format!("{SHOP} {ONCE} {CUTS} --opt traits={HABITS}")).with_code(0);
 }
 
