@@ -111,7 +111,8 @@ class KnownFailures(Judging):
         shutil.copy(CI / "real", "ci")
         shutil.copytree(CI / "suites", "ci/suites")
         # This directory has no crate, so a build would fail.
-        for name, body in {"ci/setup.sh": "", "ci/servers": "", "given": 'echo "$@" >arguments'}.items():
+        scripts = {"ci/setup.sh": "", "ci/servers": "", "ci/libraries": "", "given": 'echo "$@" >arguments'}
+        for name, body in scripts.items():
             Path(name).write_text(f"#!/bin/sh\n{body}\n")
             Path(name).chmod(0o755)
         figures.suite_cases("./given", {"real": ["consul"], "flags": "--runs 4"})
