@@ -11,13 +11,14 @@ use bollard::models::{
     ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, NetworkingConfig,
 };
 use bollard::query_parameters::{
-    AttachContainerOptionsBuilder, CreateContainerOptionsBuilder, InspectContainerOptions,
-    StartContainerOptions, UploadToContainerOptionsBuilder,
+    AttachContainerOptionsBuilder, CreateContainerOptionsBuilder, StartContainerOptions,
+    UploadToContainerOptionsBuilder,
 };
 use bytes::Bytes;
 
 use super::engine::{DockerError, engine_error};
 use super::owner::Owner;
+use super::states;
 
 /// Where an agent keeps the data directory and the server's log.
 pub(super) const NODE_DIR: &str = "/node";
@@ -88,7 +89,7 @@ pub(in crate::backend) async fn attach_and_start(
 
 /// Returns the address of a running container in the run's network.
 pub(super) async fn address(docker: &Docker, id: &str, network: &str) -> Result<IpAddr, DockerError> {
-    let found = docker.inspect_container(id, None::<InspectContainerOptions>).await;
+    let found = states::inspect(docker, id).await;
     let networks =
         found.map_err(engine_error("inspect a container"))?.network_settings.and_then(|all| all.networks);
     let endpoint = networks.and_then(|mut networks| networks.remove(network));

@@ -17,6 +17,7 @@ use super::container::name as container_name;
 use super::engine::{DockerError, connect, engine_error, is_gone};
 use super::image::{LABEL as IMAGE, REPOSITORY};
 use super::owner::{ControllerState, Owner, RUN};
+use super::states;
 use crate::nodes::cluster::futures_all;
 
 /// How long the engine may take to remove a run.
@@ -77,7 +78,7 @@ async fn find_on(docker: &Docker, run: Option<&str>) -> Result<Vec<RunResources>
         }
     };
     let options = ListContainersOptionsBuilder::new().all(true).filters(&filters).build();
-    let containers = docker.list_containers(Some(options)).await.map_err(engine_error("list containers"))?;
+    let containers = states::list(docker, options).await.map_err(engine_error("list containers"))?;
     for container in containers {
         let name = container.names.unwrap_or_default().into_iter().next().or(container.id);
         let name = name.unwrap_or_default().trim_start_matches('/').to_owned();
@@ -172,7 +173,7 @@ pub(super) async fn start_again(containers: &BTreeSet<String>) -> Result<(), Doc
 /// Starts the containers of others that a run has crashed, unless their restart policy has done that.
 pub(super) async fn start_crashed(containers: &BTreeSet<String>) -> Result<(), DockerError> {
     start_each(containers, async |docker, id| {
-        let state = docker.inspect_container(id, None).await?.state.unwrap_or_default();
+        let state = states::inspect(docker, id).await?.state.unwrap_or_default();
         if state.running == Some(true) || state.exit_code != Some(KILLED) {
             return Ok(());
         }

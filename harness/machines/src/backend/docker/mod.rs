@@ -14,6 +14,7 @@
 //! | `bundle`, `image` | the packed agent and the image built from it |
 //! | `network` | the network of a run |
 //! | `container`, `streams` | a container, and the pipe to its agent |
+//! | `states` | lists and inspects containers |
 //! | `node` | the `Node` implementation for containers |
 //! | `ranges` | reuses address ranges for kept clusters |
 //! | [`owner`] | the labels that tie resources to a run |
@@ -31,6 +32,7 @@ mod network;
 mod node;
 pub mod owner;
 mod ranges;
+pub(super) mod states;
 pub(super) mod streams;
 
 use std::net::IpAddr;

@@ -30,7 +30,7 @@ use crate::backend::attached::sidecar::greet;
 use crate::backend::attached::{AttachError, Options};
 use crate::backend::docker::cleanup::Note;
 use crate::backend::docker::engine::{connect, engine_error};
-use crate::backend::docker::{AGENT_LOG, CleanupProcess};
+use crate::backend::docker::{AGENT_LOG, CleanupProcess, states};
 
 /// Compose waits for the health checks and the steps that services depend on.
 const UP_LIMIT: Duration = Duration::from_secs(600);
@@ -266,11 +266,7 @@ impl Site<'_> {
         let project = format!("{PROJECT}={}", private::project_name(self.cleanup.owner()));
         let options =
             ListContainersOptionsBuilder::new().all(true).filters(&HashMap::from([("label", vec![project])]));
-        Ok(self
-            .docker
-            .list_containers(Some(options.build()))
-            .await
-            .map_err(engine_error("list containers"))?)
+        Ok(states::list(&self.docker, options.build()).await.map_err(engine_error("list containers"))?)
     }
 
     /// If Compose replaced them itself, their anonymous volumes would outlast the run.

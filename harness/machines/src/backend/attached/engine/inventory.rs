@@ -12,6 +12,7 @@ use results::internal::{Container, ContainerOrigin, Deployment, Volume};
 
 use super::{Engine, NUMBER, Ownership, SERVICE};
 use crate::backend::attached::platform::{Inspected, Inventory, Member};
+use crate::backend::docker::states;
 use crate::host_info;
 
 const COMPOSE_VERSION: &str = "com.docker.compose.version";
@@ -59,7 +60,7 @@ fn volume(mount: MountPoint) -> Volume {
 #[async_trait]
 impl Inventory for Engine {
     async fn inspect(&self, node: &str, member: &Member) -> Option<Inspected> {
-        let found = self.docker.inspect_container(&member.id, None).await.ok()?;
+        let found = states::inspect(&self.docker, &member.id).await.ok()?;
         let config = found.config.unwrap_or_default();
         let labels = config.labels.unwrap_or_default();
         let mut volumes = Vec::from_iter(found.mounts.into_iter().flatten().map(volume));

@@ -33,9 +33,9 @@ use super::AttachError;
 use super::member_log::MemberLog;
 use super::platform::{Duty, Member, Platform, Profiles, Started};
 use crate::agent::{AgentNode, Pipe};
-use crate::backend::docker::CleanupProcess;
 use crate::backend::docker::cleanup::Note;
 use crate::backend::docker::engine::engine_error;
+use crate::backend::docker::{CleanupProcess, states};
 use agents::{AgentImage, Placement};
 pub use selection::Containers;
 
@@ -99,7 +99,7 @@ impl Parts {
         let mut members = Vec::new();
         for (node, id) in containers {
             let found =
-                docker.inspect_container(&id, None).await.map_err(engine_error(format!("inspect {node}")))?;
+                states::inspect(&docker, &id).await.map_err(engine_error(format!("inspect {node}")))?;
             let host = found.host_config.clone().unwrap_or_default();
             let member = Sender::new(watch::describe(found));
             members.push(member.subscribe());
@@ -151,7 +151,7 @@ impl Platform for Engine {
     }
 
     async fn invocation(&self, member: &Member) -> Option<Invocation> {
-        Some(selection::invocation(self.docker.inspect_container(&member.id, None).await.ok()?.config?))
+        Some(selection::invocation(states::inspect(&self.docker, &member.id).await.ok()?.config?))
     }
 
     async fn open_agent(
@@ -162,7 +162,7 @@ impl Platform for Engine {
         profiles: Profiles,
         errors: &Path,
     ) -> Result<Pipe, AttachError> {
-        let found = self.docker.inspect_container(&member.id, None).await;
+        let found = states::inspect(&self.docker, &member.id).await;
         let host = found.map_err(engine_error(format!("inspect {node}")))?.host_config.unwrap_or_default();
         let placement =
             Placement { container: &member.id, duty, security: security::of_sidecar(&host, profiles) };
@@ -195,6 +195,9 @@ impl Platform for Engine {
 
     async fn start(&self, node: &str) -> Result<(), AttachError> {
         let id = self.slot(node)?.id().clone();
+        if self.disks.contains_key(node) {
+            watch::await_release(&self.docker, &id).await;
+        }
         let started = self.docker.start_container(&id, None::<StartContainerOptions>).await;
         started.map_err(engine_error(format!("start {node}")))?;
         self.note(&Note::Started(id));

@@ -14,9 +14,9 @@ use super::agents::{self, AgentImage};
 use super::{NUMBER, Ownership, PROJECT, Parts, SERVICE, watch};
 use crate::backend::attached::platform::Started;
 use crate::backend::attached::{AttachError, names};
-use crate::backend::docker::CleanupProcess;
 use crate::backend::docker::engine::{connect, engine_error};
 use crate::backend::docker::owner::RUN;
+use crate::backend::docker::{CleanupProcess, states};
 
 /// The label of the containers of `docker compose run`.
 const ONE_OFF: &str = "com.docker.compose.oneoff";
@@ -70,11 +70,11 @@ impl Selector {
     async fn find(&self, docker: &Docker) -> Result<Vec<ContainerInspectResponse>, AttachError> {
         let options = ListContainersOptionsBuilder::new().all(true).build();
         let mut found = Vec::new();
-        for listed in docker.list_containers(Some(options)).await.map_err(engine_error("list containers"))? {
+        for listed in states::list(docker, options).await.map_err(engine_error("list containers"))? {
             let labels = listed.labels.unwrap_or_default();
             let is_selected = self.matches(&listed.names.unwrap_or_default(), &labels);
             if is_selected && !labels.contains_key(RUN) && labels.get(ONE_OFF).is_none_or(|it| it != "True") {
-                let inspected = docker.inspect_container(&listed.id.unwrap_or_default(), None).await;
+                let inspected = states::inspect(docker, &listed.id.unwrap_or_default()).await;
                 found.push(inspected.map_err(engine_error("inspect a container"))?);
             }
         }

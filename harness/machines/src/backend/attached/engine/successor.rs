@@ -12,9 +12,9 @@ use bollard::query_parameters::{
 };
 use futures_util::TryStreamExt;
 
-use crate::backend::docker::DockerError;
 use crate::backend::docker::engine::engine_error;
 use crate::backend::docker::leftovers::INHERITED;
+use crate::backend::docker::{DockerError, states};
 
 /// The label with the paths of the files that Compose has written into a container, as JSON.
 pub(in crate::backend::attached) const PROVIDED_FILES: &str = "stormglass.provided-files";
@@ -27,13 +27,13 @@ const SHORT_ID_BYTES: usize = 12;
 
 /// Returns why a container can have no successor.
 pub(super) async fn obstacle(docker: &Docker, id: &str) -> Result<Option<String>, DockerError> {
-    let found = docker.inspect_container(id, None).await.map_err(engine_error("inspect a container"))?;
+    let found = states::inspect(docker, id).await.map_err(engine_error("inspect a container"))?;
     Ok(found.config.and_then(|config| config.labels?.remove(IRREPLACEABLE)))
 }
 
 /// Creates the successor of a stopped container, and returns its id.
 pub(super) async fn create(docker: &Docker, id: &str) -> Result<String, DockerError> {
-    let old = docker.inspect_container(id, None).await.map_err(engine_error("inspect a container"))?;
+    let old = states::inspect(docker, id).await.map_err(engine_error("inspect a container"))?;
     let name = old.name.unwrap_or_default().trim_start_matches('/').to_owned();
     let short_id = id.get(..SHORT_ID_BYTES).unwrap_or(id);
     let settings = serde_json::from_value(serde_json::json!(old.config));

@@ -7,24 +7,28 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bollard::Docker;
 use bollard::errors::Error as EngineError;
 use bollard::models::{
-    ContainerInspectResponse, EndpointSettings, EventMessage, HealthConfig, HealthStatusEnum,
+    ContainerInspectResponse, ContainerSummaryStateEnum, EndpointSettings, EventMessage, HealthConfig,
+    HealthStatusEnum,
 };
-use bollard::query_parameters::{EventsOptionsBuilder, LogsOptionsBuilder};
+use bollard::query_parameters::{EventsOptionsBuilder, ListContainersOptionsBuilder, LogsOptionsBuilder};
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use tokio::sync::watch::Receiver;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Engine, Ownership, Slot, security};
 use crate::backend::attached::member_log::MemberLog;
 use crate::backend::attached::platform::{EARLIER_LINES, Member};
 use crate::backend::docker::engine::is_gone;
+use crate::backend::docker::states;
 
 /// Without an event for this long, all containers are inspected, in case the stream has broken.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The request for events is sent late, so it asks for those of this much earlier.
 const EVENT_OVERLAP: Duration = Duration::from_secs(10);
 const END_LIMIT: Duration = Duration::from_secs(5);
+const RELEASE_LIMIT: Duration = Duration::from_secs(30);
+const RELEASE_INTERVAL: Duration = Duration::from_millis(50);
 /// The time for the last output of a container to arrive.
 const LOG_DELAY: Duration = Duration::from_millis(50);
 /// The engine's default for the interval and the timeout of a health check.
@@ -71,7 +75,7 @@ impl Engine {
 
     async fn update(&self, slot: &Slot, exit: Option<i32>, cause: Cause) {
         let id = slot.id().clone();
-        let mut member = match self.docker.inspect_container(&id, None).await {
+        let mut member = match states::inspect(&self.docker, &id).await {
             Ok(found) => describe(found),
             Err(error) if is_gone(&error) => {
                 Member { unready: Some("was removed".to_owned()), ..Member::default() }
@@ -101,6 +105,21 @@ enum Cause {
 pub(super) async fn await_end(slot: &Slot) {
     let _ = timeout(END_LIMIT, slot.member.subscribe().wait_for(|member| !member.is_running)).await.map(drop);
     sleep(LOG_DELAY).await;
+}
+
+/// Podman unmounts the volumes of a container some time after its end. A start before that would get the mount of the
+/// disk that has lost its power, and fail.
+pub(super) async fn await_release(docker: &Docker, id: &str) {
+    let filters = HashMap::from([("id", vec![id])]);
+    let options = ListContainersOptionsBuilder::new().all(true).filters(&filters).build();
+    let deadline = Instant::now() + RELEASE_LIMIT;
+    while Instant::now() < deadline {
+        let listed = states::list(docker, options.clone()).await.unwrap_or_default();
+        if listed.iter().all(|container| container.state != Some(ContainerSummaryStateEnum::STOPPING)) {
+            return;
+        }
+        sleep(RELEASE_INTERVAL).await;
+    }
 }
 
 pub(super) fn describe(found: ContainerInspectResponse) -> Member {
