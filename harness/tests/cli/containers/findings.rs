@@ -103,16 +103,10 @@ fn a_finding_is_repeated_by_its_own_commands_beside_the_running_project() {
 
     let args = "redis --compose compose.yaml --compose more.yaml -t 3s";
     let finding = Finding::of(&engine, &project, args, on_cache("kill"), 100);
-    for part in [
-        "After a kill of cache-1",
-        "redis:7 (sha256:",
-        "/data (bind)",
-        "appendonly=no",
-        "It ran with ",
-        commit,
-    ] {
+    for part in ["After a kill of cache-1", "redis:7 (sha256:", "/data (bind)", "appendonly=no", commit] {
         assert_has(&finding.text, part);
     }
+    assert!(finding.text.contains("Docker ") || finding.text.contains("Podman "), "{}", finding.text);
     assert_has(&fs::read_to_string(finding.folder.join("run/step-prepare.log")).unwrap(), "prepared for");
     assert_eq!(files_with(&project.join("runs"), "made-up-password-1"), "");
 

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 
-/// A container that has ended, and whose mounts Podman has not yet released, is listed as `STOPPING`.
+/// A container that has ended, and whose mounts Podman 5 has not yet released, is listed as `STOPPING`.
 pub(in crate::backend) async fn list(
     docker: &Docker,
     options: ListContainersOptions,

@@ -266,7 +266,7 @@ impl Site<'_> {
         let project = format!("{PROJECT}={}", private::project_name(self.cleanup.owner()));
         let options =
             ListContainersOptionsBuilder::new().all(true).filters(&HashMap::from([("label", vec![project])]));
-        Ok(states::list(&self.docker, options.build()).await.map_err(engine_error("list containers"))?)
+        Ok(states::list(self.docker, options.build()).await.map_err(engine_error("list containers"))?)
     }
 
     /// If Compose replaced them itself, their anonymous volumes would outlast the run.

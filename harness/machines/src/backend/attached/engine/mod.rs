@@ -196,7 +196,7 @@ impl Platform for Engine {
     async fn start(&self, node: &str) -> Result<(), AttachError> {
         let id = self.slot(node)?.id().clone();
         if self.disks.contains_key(node) {
-            watch::await_release(&self.docker, &id).await;
+            watch::await_release(&self.docker, node, &id).await?;
         }
         let started = self.docker.start_container(&id, None::<StartContainerOptions>).await;
         started.map_err(engine_error(format!("start {node}")))?;

@@ -17,9 +17,10 @@ use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Engine, Ownership, Slot, security};
+use crate::backend::attached::AttachError;
 use crate::backend::attached::member_log::MemberLog;
 use crate::backend::attached::platform::{EARLIER_LINES, Member};
-use crate::backend::docker::engine::is_gone;
+use crate::backend::docker::engine::{engine_error, is_gone};
 use crate::backend::docker::states;
 
 /// Without an event for this long, all containers are inspected, in case the stream has broken.
@@ -108,18 +109,20 @@ pub(super) async fn await_end(slot: &Slot) {
 }
 
 /// Podman unmounts the volumes of a container some time after its end. A start before that would get the mount of the
-/// disk that has lost its power, and fail.
-pub(super) async fn await_release(docker: &Docker, id: &str) {
+/// disk that has lost its power, and the server would be blamed for its I/O errors.
+pub(super) async fn await_release(docker: &Docker, node: &str, id: &str) -> Result<(), AttachError> {
     let filters = HashMap::from([("id", vec![id])]);
     let options = ListContainersOptionsBuilder::new().all(true).filters(&filters).build();
     let deadline = Instant::now() + RELEASE_LIMIT;
     while Instant::now() < deadline {
-        let listed = states::list(docker, options.clone()).await.unwrap_or_default();
+        let listed = states::list(docker, options.clone()).await.map_err(engine_error("list containers"))?;
         if listed.iter().all(|container| container.state != Some(ContainerSummaryStateEnum::STOPPING)) {
-            return;
+            return Ok(());
         }
         sleep(RELEASE_INTERVAL).await;
     }
+    let seconds = RELEASE_LIMIT.as_secs();
+    Err(AttachError::Failed(format!("the engine has not unmounted the volumes of {node} within {seconds} s")))
 }
 
 pub(super) fn describe(found: ContainerInspectResponse) -> Member {
