@@ -121,6 +121,18 @@ fn the_names_stay_apart_while_the_copy_is_down_and_after_its_replacement() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn on_podman_the_copy_joins_a_real_network_only_while_the_original_is_stopped() {
+    let Some(engine) = start() else { return };
+    let args = format!("run {RUN} -t 2s -f none --allow external-networks");
+    if engine.docker("version").contains("Podman") {
+        assert_has(&engine.execute(&args).with_code(254).stderr, "the network `shared` has the name `db`");
+    }
+    engine.docker(&format!("stop the-db {WORKER}"));
+    engine.execute(&args).without_violation();
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn by_default_the_copy_has_a_network_and_a_volume_of_its_own() {
     let Some(engine) = start() else { return };
     let before = engine.resources();

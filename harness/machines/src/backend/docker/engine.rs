@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 
 use bollard::Docker;
 use bollard::errors::Error as EngineError;
+use bollard::models::SystemVersion;
 use thiserror::Error;
 use tokio::net::UnixStream;
 
@@ -131,6 +132,10 @@ pub(in crate::backend) fn engine_error(doing: impl Into<String>) -> impl FnOnce(
             DockerError::Refused { doing, message }
         }
     }
+}
+
+pub(in crate::backend) fn is_podman(version: &SystemVersion) -> bool {
+    version.components.iter().flatten().any(|part| part.name.contains("Podman"))
 }
 
 /// Formats an error with its sources, because some client errors have no detail of their own.

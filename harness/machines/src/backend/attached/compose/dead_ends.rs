@@ -13,7 +13,7 @@ use tokio::net::UnixStream;
 
 use super::{Allowance, Project, entries};
 use crate::backend::attached::{AttachError, Options};
-use crate::backend::docker::engine::{engine_error, host};
+use crate::backend::docker::engine::{engine_error, host, is_podman};
 use crate::backend::kubectl::{list, text};
 
 /// Docker's bridge driver gives containers the reserved address of this name as their gateway.
@@ -75,7 +75,7 @@ impl Project {
         options: &Options,
     ) -> Result<(), AttachError> {
         let version = docker.version().await.map_err(engine_error("report its version"))?;
-        let is_podman = version.components.iter().flatten().any(|part| part.name.contains("Podman"));
+        let is_podman = is_podman(&version);
         let mut created = Vec::new();
         for (key, network) in entries(&copy["networks"]).filter(|(key, _)| self.takes_dead_end(key, options))
         {

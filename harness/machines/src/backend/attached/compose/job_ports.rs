@@ -38,7 +38,7 @@ impl JobPort {
     pub(in crate::backend::attached) fn unreachable() -> AttachError {
         AttachError::Refused(
             "workers cannot report their jobs, because this machine has no IPv4 address in their network; run \
-             Stormglass on the machine of the engine, or use the workload `set` or `queue`"
+             Stormglass on the machine of the engine, with Docker rather than Podman, or use the workload `set` or `queue`"
                 .to_owned(),
         )
     }

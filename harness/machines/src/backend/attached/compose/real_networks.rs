@@ -11,11 +11,13 @@ use std::collections::BTreeSet;
 
 use bollard::Docker;
 use bollard::models::{EndpointSettings, NetworkConnectRequest};
+use bollard::query_parameters::ListContainersOptions;
 
 use super::stand_ins::{DEFAULT_BRIDGE, Use, started};
 use super::{Allowance, Project, entries};
 use crate::backend::attached::{AttachError, Options};
-use crate::backend::docker::engine::{engine_error, is_gone};
+use crate::backend::docker::engine::{engine_error, is_gone, is_podman};
+use crate::backend::docker::states;
 use crate::backend::kubectl::{list, text};
 
 /// No container has this name.
@@ -60,8 +62,25 @@ impl Project {
                 }
                 found => drop(found.map_err(engine_error("inspect a network"))?),
             }
+            self.check_names_stay_apart(docker, name).await?;
         }
         Ok(())
+    }
+
+    /// Podman ignores links, so there the copy would send its requests to the user's container of the same name.
+    async fn check_names_stay_apart(&self, docker: &Docker, network: &str) -> Result<(), AttachError> {
+        let version = docker.version().await.map_err(engine_error("report its version"))?;
+        if !is_podman(&version) || network == DEFAULT_BRIDGE {
+            return Ok(());
+        }
+        let taken = names_in(docker, network).await?;
+        match self.names().into_iter().find(|name| taken.contains(&name.to_ascii_lowercase())) {
+            Some(name) => Err(AttachError::Refused(format!(
+                "a container in the network `{network}` has the name `{name}`, and Podman would send it the copy's \
+                 requests; stop that container, or remove --allow external-networks"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Connects a container of `service`, which must not have started yet.
@@ -118,4 +137,23 @@ impl Project {
         }
         all
     }
+}
+
+/// Returns the names of the running containers in a network, in lower case.
+async fn names_in(docker: &Docker, network: &str) -> Result<BTreeSet<String>, AttachError> {
+    let running = states::list(docker, ListContainersOptions::default()).await;
+    let running = running.map_err(engine_error("list containers"))?;
+    let mut names = Vec::new();
+    for id in running.into_iter().filter_map(|container| container.id) {
+        let found = match states::inspect(docker, &id).await {
+            Err(error) if is_gone(&error) => continue,
+            found => found.map_err(engine_error("inspect a container"))?,
+        };
+        let Some(endpoint) = found.network_settings.and_then(|all| all.networks?.remove(network)) else {
+            continue;
+        };
+        names.extend(endpoint.aliases.unwrap_or_default());
+        names.extend(found.name);
+    }
+    Ok(names.iter().map(|name| name.trim_start_matches('/').to_ascii_lowercase()).collect())
 }

@@ -12,6 +12,7 @@ use results::internal::{Container, ContainerOrigin, Deployment, Volume};
 
 use super::{Engine, NUMBER, Ownership, SERVICE};
 use crate::backend::attached::platform::{Inspected, Inventory, Member};
+use crate::backend::docker::engine::is_podman;
 use crate::backend::docker::states;
 use crate::host_info;
 
@@ -23,8 +24,8 @@ const MAX_OUTPUT_BYTES: usize = 1 << 20;
 impl Engine {
     async fn version(&self) -> Option<String> {
         let found = self.docker.version().await.ok()?;
-        let is_podman = found.components.iter().flatten().any(|part| part.name.starts_with("Podman"));
-        Some(format!("{} {}", if is_podman { "Podman" } else { "Docker" }, found.version?))
+        let engine = if is_podman(&found) { "Podman" } else { "Docker" };
+        Some(format!("{engine} {}", found.version?))
     }
 
     /// Prefers the digest, with which another machine can pull the same image.
