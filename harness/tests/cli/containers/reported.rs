@@ -116,8 +116,9 @@ fn the_projects_that_assume_more_of_their_platform_are_valid() {
     for args in [
         "syncfs/target.toml --faults disk:lose-unsynced --rate 20 --time-limit 10s --seed 1",
         "postgres --compose postgres.yaml",
-        "mongodb --compose mongo.yaml",
-        "mongodb --compose mongo.yaml --compose login.yaml --opt user=root --opt password=example",
+        // A single MongoDB 8.3.7 does lose a write in some kills.
+        "mongodb --compose mongo.yaml --faults pause",
+        "mongodb --compose mongo.yaml --compose login.yaml --opt user=root --opt password=example --faults pause",
         "redis --compose secret/compose.yaml --faults none",
         "redis --compose optional.yaml --faults none",
         "redis --compose default-route.yaml --faults none",
