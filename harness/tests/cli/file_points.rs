@@ -191,8 +191,9 @@ fn a_hunt_finds_a_crash_point_by_itself_and_shrinks_it_to_one_fault() {
         return;
     }
     let dir = TestDir::new();
+    // Timed faults can find the other mistakes first. This one needs a crash within the recovery.
     let mut command =
-        stormglass(["hunt", TARGET, "--opt=mistake=ignored-fsync-error", "--first", "--json", "--seed=1"]);
+        stormglass(["hunt", TARGET, "--opt=mistake=unsafe-recovery", "--first", "--json", "--seed=1"]);
     command.arg("--out").arg(dir.out());
     let hunt = Running::start(command).end_within(11 * LIMIT).with_code(1).json();
     assert!(hunt["points"].as_object().unwrap().values().any(|point| point["reached"] != 0), "{hunt:#}");
