@@ -12,6 +12,7 @@
 //! | `dead_ends` | networks whose default route leads nowhere |
 //! | `private` | rewrites the file for one run |
 //! | `differences` | says what these have changed |
+//! | `repairs` | what Compose writes but cannot read |
 //! | `binds` | where bind mounts lead |
 //! | `files` | copies of writable bind mounts, and the directories of simulated disks |
 //! | `data` | which of those files are the user's data |
@@ -37,6 +38,7 @@ mod outline;
 mod private;
 mod real_networks;
 mod record;
+mod repairs;
 mod second_instance;
 mod settings;
 mod stand_ins;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value as Json, json};
 
 use super::hazards::{is_foreign_volume, uses_parts_of};
+use super::repairs::repair;
 use super::{Allowance, Project, entries};
 use crate::backend::attached::Options;
 use crate::backend::attached::engine::successor::{IRREPLACEABLE, PROVIDED_FILES};
@@ -32,16 +33,6 @@ pub(super) const BRIDGE_NAME: &str = "com.docker.network.bridge.name";
 /// Returns the name of a run's project. Those of its containers begin with it, as `stormglass clean` requires.
 pub(super) fn project_name(owner: &Owner) -> String {
     format!("stormglass-{}", owner.run)
-}
-
-/// Compose leaves a limit of 0 out of the resolved file, and then rejects that file.
-fn restore_zero_limits(service: &mut Json) {
-    let limits = service.get_mut("ulimits").and_then(Json::as_object_mut).into_iter().flatten();
-    for limit in limits.filter_map(|(_, limit)| limit.as_object_mut()) {
-        for bound in ["soft", "hard"] {
-            limit.entry(bound).or_insert(json!(0));
-        }
-    }
 }
 
 impl Project {
@@ -112,7 +103,7 @@ impl Project {
         if let Some(fields) = service.as_object_mut() {
             fields.retain(|field, _| DROPPED_FIELDS.iter().all(|(dropped, _)| field != dropped));
         }
-        restore_zero_limits(&mut service);
+        repair(&mut service);
         service["image"] = json!(self.image_of(name));
         service["labels"] = json!(owner.labels());
         let provided = self.provided_files(original);
