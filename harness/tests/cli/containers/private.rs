@@ -123,6 +123,26 @@ fn images_are_built_or_pulled_only_on_request() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn a_failed_step_is_quoted_on_one_line_without_its_secrets() {
+    let Some(engine) = Engine::start() else { return };
+    let project = r#"
+services:
+  cache:
+    image: redis:7
+    depends_on: { prepare: { condition: service_completed_successfully } }
+  prepare:
+    image: redis:7
+    environment: { API_SECRET: "made-up-first-line\nmade-up-second-line" }
+    command: [sh, -c, 'echo one; echo two; echo "$$API_SECRET"; exit 3']
+"#;
+    engine.dir.file("compose.yaml", project);
+    let summary = engine.execute("run redis --compose . -t 1s -f none").with_code(255).stdout;
+    assert_has(&summary, "the log of `prepare` ends with \"one | two | ");
+    assert!(!summary.contains("made-up"), "{summary}");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_run_stores_no_value_of_the_environment() {
     let Some(engine) = Engine::start() else { return };
     let settings = "--appendfsync always --masterauth ${IN_COMMAND}

@@ -259,7 +259,11 @@ impl Site<'_> {
         };
         self.cleanup.send(&Note::Creator(None));
         let output = output.map_err(|error| error.to_string())?;
-        if output.status.success() { Ok(()) } else { Err(message(&output.stderr)) }
+        if output.status.success() {
+            return Ok(());
+        }
+        // The reason of a run has one line.
+        Err(message(&output.stderr).replace('\n', " "))
     }
 
     async fn containers(&self) -> Result<Vec<ContainerSummary>, AttachError> {
@@ -292,10 +296,11 @@ impl Site<'_> {
         let options = LogsOptionsBuilder::new().stdout(true).stderr(true).tail(QUOTED_LINES).build();
         let lines: Vec<_> = self.docker.logs(container.id.as_ref()?, Some(options)).collect().await;
         let log = String::from_iter(lines.into_iter().flatten().map(|line| line.to_string()));
-        Some(format!(
-            "\nthe end of the log of `{}`:\n{}",
-            container.labels.as_ref()?.get(SERVICE)?,
-            log.trim_end()
-        ))
+        let service = container.labels.as_ref()?.get(SERVICE)?;
+        let end = Vec::from_iter(log.trim().lines().map(str::trim)).join(" | ");
+        if end.is_empty() {
+            return Some(format!("; the log of `{service}` is empty"));
+        }
+        Some(format!("; the log of `{service}` ends with \"{end}\""))
     }
 }
