@@ -74,7 +74,8 @@ fn patroni_gets_its_etcd_and_the_login_of_its_configuration() {
 x-member: &member
   image: patroni
   command: /etc/patroni.yml
-  configs: [{ source: own, target: /etc/patroni.yml }]
+  # Without these ids, Compose 2.40.1 fails on an image whose user has a name.
+  configs: [{ source: own, target: /etc/patroni.yml, uid: "0", gid: "0" }]
 services:
   store:
     image: etcd:3
