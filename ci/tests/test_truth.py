@@ -23,8 +23,8 @@ def event(time, kind, node="worker-1", **fields):
     return {"time": time, "event": kind, "role": node.partition("-")[0], "node": node, **fields}
 
 
-def request(time, job, outcome="ok", seconds=0.01):
-    answered = event(time + seconds, "answered", "client-1", job=job, began=time, outcome=outcome)
+def request(time, job, outcome="ok", seconds=0.01, server="api-1"):
+    answered = event(time + seconds, "answered", "client-1", job=job, began=time, outcome=outcome, server=server)
     return [event(time, "asked", "client-1", job=job), answered]
 
 
@@ -136,6 +136,10 @@ class Limits(unittest.TestCase):
             return codes(*failures, *request(1.2 + seconds, 3), max_outage=3)
 
         self.assertEqual([outage(1), outage(3), outage(5)], [{0}, {0, 1}, {1}])
+
+    def test_an_outage_is_in_doubt_if_the_server_that_works_is_not_asked(self):
+        failures = [it for tenth in range(50) for it in request(1.1 + tenth / 10, 2, "fail", server="api-2")]
+        self.assertEqual(codes(*failures, *request(6.2, 3), max_outage=3), {0, 1})
 
     def test_a_time_without_requests_is_no_outage(self):
         self.assertEqual(codes(max_outage=3), {0})

@@ -207,14 +207,20 @@ def gaps(requests: list[Event]) -> Iterator[tuple[float, float]]:
     """Yields the least and the most seconds that each time without a success can be said to last."""
     last_success = min((event["began"] for event in requests), default=0)
     failed: list[Event] = []
+    # The server of the last success might still serve, until a request to it fails.
+    unasked = None
     for event in requests:
         if event["outcome"] != "ok":
             failed.append(event)
             first_attempt = max(failed[0]["began"], last_success)
-            yield event["time"] - first_attempt, event["time"] - last_success
+            if event["server"] == unasked:
+                unasked = None
+            least = 0 if unasked else event["time"] - first_attempt
+            yield least, event["time"] - last_success
             continue
         yield 0, event["time"] - (last_success if failed else event["began"])
         last_success = event["time"]
+        unasked = event["server"]
         failed = []
 
 

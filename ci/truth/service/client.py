@@ -34,7 +34,8 @@ def perform(library: Library, operation: str, job: int | None) -> dict[str, obje
 def main() -> None:
     hello = json.loads(sys.stdin.readline())
     me = Instance("client", f"client-{hello['value']['process'] + 1}")
-    library = Library(me, hello["value"]["address"])
+    server = hello["value"]["address"]
+    library = Library(me, server)
     print(json.dumps({"id": hello["id"], "type": "ok", "value": introduction(me)}), flush=True)
     # The extra client reads at one node only, so its failures are no outage of the service.
     is_of_workload = not hello["value"].get("keep")
@@ -45,7 +46,7 @@ def main() -> None:
             me.log("asked", job=job)
         answer = perform(library, request["f"], job)
         if is_of_workload:
-            me.log("answered", job=job, operation=request["f"], began=began, outcome=answer["type"])
+            me.log("answered", job=job, operation=request["f"], began=began, outcome=answer["type"], server=server)
         print(json.dumps({"id": request["id"], **answer}), flush=True)
 
 
