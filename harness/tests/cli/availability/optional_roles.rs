@@ -74,6 +74,20 @@ fn a_few_reads_that_all_failed_give_no_verdict() {
     run(23_500..24_400).assert_untested();
 }
 
+#[test]
+fn failures_throughout_a_slow_injection_and_healing_give_no_verdict() {
+    let run =
+        |failing| shop().load(during(failing, FAIL)).slow_kill("cache-1", 20_000..21_000, 21_700..23_500);
+    for failing in [20_200..23_400, 20_200..21_800, 20_900..23_400] {
+        run(failing).check().assert_unproven().says("reason", "--fault-interval");
+    }
+    run(20_200..23_400).kill("cache-1", 40_000..45_000).check().assert_kept();
+    // A circuit breaker opens, or the service reconnects.
+    run(20_000..21_200).check().assert_kept();
+    run(20_900..21_800).check().assert_untested();
+    run(21_600..23_400).check().assert_kept();
+}
+
 /// Submits a job every 200 ms. `attempt` gives the time of its only attempt from that of the submission.
 fn jobs(optional: &str, attempt: impl Fn(u64) -> Range<u64>) -> Stored {
     let roles = json!([

@@ -125,6 +125,16 @@ impl Stored {
         self.fault("kill", span, json!({"nodes": [node]}))
     }
 
+    /// A kill whose injection and healing take these times.
+    pub fn slow_kill(self, node: &str, injection: Range<u64>, healing: Range<u64>) -> Self {
+        let mut run = self.kill(node, injection.end..healing.end);
+        let [install, heal] = run.events.last_chunk_mut().unwrap();
+        install["value"]["began"] = (injection.start * MS).into();
+        install["evidence"] = json!({"confirmed_after_ms": injection.end - injection.start});
+        heal["value"]["began"] = (healing.start * MS).into();
+        run
+    }
+
     /// Submits a job at `at`, which `worker-1` finishes in one attempt.
     pub fn job(mut self, at: u64, attempt: Range<u64>) -> Self {
         for (time, kind) in [(at, "invoke"), (at + 1, "ok")] {

@@ -34,6 +34,8 @@ struct Absence<'a> {
     attempt: &'a Attempt,
     /// From when it was certainly in force, until its healing began.
     span: Range<u64>,
+    /// From the start of its injection to the end of its healing. Each can take seconds in a container.
+    widest_span: Range<u64>,
 }
 
 impl Absence<'_> {
@@ -224,7 +226,8 @@ fn sort_faults<'a>(run: &Run<'a>, optional: &[&StoredRole]) -> (Vec<Absence<'a>>
             let began = event.and_then(|event| FaultEvent::read(&event.value.to_value()).began);
             let end = began.or(heal.map(|heal| heal.time)).unwrap_or(last_event).min(load_end);
             let start = attempt.in_force_from(run.history);
-            absences.push(Absence { attempt, span: start..end.max(start) });
+            let widest_span = attempt.time..heal.map_or(end, |heal| heal.time);
+            absences.push(Absence { attempt, span: start..end.max(start), widest_span });
         }
     }
     for exit in run.exits {
@@ -384,6 +387,19 @@ impl<'a> Service<'a> {
         asked.filter(|request| failed_at(request, healing).is_some()).collect()
     }
 
+    /// Returns whether nothing succeeded in a fault, and the failures lasted long enough while it may have been in force.
+    fn has_failed_around(&self, absence: &Absence<'_>) -> bool {
+        let served = self.last_success_before(absence.span.end).unwrap_or(0);
+        if served >= absence.span.start {
+            return false;
+        }
+        let Range { start, end } = absence.widest_span;
+        let asked = invoked_in(&self.requests, served.max(start)..end);
+        let mut failures = asked.iter().take_while(|it| !it.is_served).map(|it| it.to.min(end));
+        let Some(first) = failures.next() else { return false };
+        failures.any(|time| time.saturating_sub(first) >= absence.least_stop())
+    }
+
     /// Returns `None` unless requests failed, and none succeeded for long enough to break the promise.
     fn doubt(&self, absence: &Absence<'_>, all: &[Absence<'_>]) -> Option<Doubt> {
         let Range { start, end: healing } = absence.span;
@@ -393,7 +409,8 @@ impl<'a> Service<'a> {
         let due = healing.saturating_sub(self.usual_wait.unwrap_or(0));
         let unserved = self.unserved(served..due, healing);
         let has_failed = unserved.iter().any(|request| request.to > start);
-        if !has_failed || healing - served.max(start) < absence.least_stop() {
+        let may_have_stopped = has_failed && healing - served.max(start) >= absence.least_stop();
+        if !may_have_stopped && !self.has_failed_around(absence) {
             None
         } else if self.disturbed_after(served) < healing {
             Some(Doubt::OtherFault)
