@@ -97,7 +97,7 @@ pub(super) fn write(
     let is_replicated = hit.iter().any(|container| deployment.has_peer_of(container));
     let script =
         Script { place: &place, access: access.as_ref(), fault, inject, heal, seconds, is_replicated };
-    let closing = match &access {
+    let mut closing = match &access {
         Some(access) => format!(
             "{} A loss that needs a write just before the fault, or a second fault, may take several attempts.",
             access.reading
@@ -105,6 +105,9 @@ pub(super) fn write(
         None => "Run the commands one by one, and send your own requests before and after the fault, such as from \
                  inside a container.".to_owned(),
     };
+    if fault == PlainFault::Isolate {
+        closing.push_str(" Unlike in the run, the disconnected container also loses its name in DNS.");
+    }
     place.write_files(folder)?;
     let block = fenced("sh", &visible_lines(&script.lines().join("\n")));
     Ok(Some(format!("{}\n\n{block}\n{closing}", place.opening())))
