@@ -77,7 +77,7 @@ fn a_used_project_logs_in_hides_its_password_and_is_not_accused_of_its_rows() {
     let exported = "DB_PASSWORD=made-up-password-1 stormglass run postgres --compose compose.yaml \
                     --opt user=notes --opt password=env:DB_PASSWORD --faults none";
     shell(exported).with_code(0);
-    let args = "run target.toml --faults none -t 3s -r 10";
+    let args = "run target.toml --faults none -t 3s -r 10 --min-operations 1";
     engine.execute(args).with_code(0);
     shell("grep -rl made-up-password-1 runs").with_code(1);
 
