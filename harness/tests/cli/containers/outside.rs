@@ -124,11 +124,16 @@ fn the_names_stay_apart_while_the_copy_is_down_and_after_its_replacement() {
 fn on_podman_the_copy_joins_a_real_network_only_while_the_original_is_stopped() {
     let Some(engine) = start() else { return };
     let args = format!("run {RUN} -t 2s -f none --allow external-networks");
+    engine.docker("run --detach --name other --hostname Store --network shared redis:7");
     if engine.docker("version").contains("Podman") {
-        assert_has(&engine.execute(&args).with_code(254).stderr, "the network `shared` has the name `db`");
+        assert_has(&engine.execute(&args).with_code(254).stderr, &format!(": {WORKER}, other, the-db"));
     }
-    engine.docker(&format!("stop the-db {WORKER}"));
+    engine.docker(&format!("stop the-db other {WORKER}"));
     engine.execute(&args).without_violation();
+
+    let run = engine.run_until(&format!("{RUN} -t 1h -f none --allow external-networks"), "long", is_ok);
+    assert_eq!(resolve(&engine, "neighbour", &NAMES), [""; 4]);
+    interrupt(run);
 }
 
 #[test]

@@ -115,7 +115,7 @@ const TARGET: &str = "compose = '.'\nworkloads = ['set']\n\
 /// The fields that a copy refuses, and those that other tests cover.
 const TESTED_ELSEWHERE: &str =
     "devices dns external_links models privileged provider use_api_socket userns_mode uts";
-/// A copy passes these on unread. They need other hardware, another kernel or the newest Compose.
+/// A copy passes these on. They need other hardware, another kernel or the newest Compose.
 const NOT_STARTABLE: &str = "blkio_config cgroup_parent cpu_count cpu_percent cpu_rt_period cpu_rt_runtime \
     credential_spec device_cgroup_rules gpus isolation mem_swappiness oom_kill_disable pre_start pull_refresh_after \
     runtime storage_opt";

@@ -73,14 +73,15 @@ impl Project {
         if !is_podman(&version) || network == DEFAULT_BRIDGE {
             return Ok(());
         }
-        let taken = names_in(docker, network).await?;
-        match self.names().into_iter().find(|name| taken.contains(&name.to_ascii_lowercase())) {
-            Some(name) => Err(AttachError::Refused(format!(
-                "a container in the network `{network}` has the name `{name}`, and Podman would send it the copy's \
-                 requests; stop that container, or remove --allow external-networks"
-            ))),
-            None => Ok(()),
+        let namesakes = namesakes_in(docker, network, &self.names()).await?;
+        if namesakes.is_empty() {
+            return Ok(());
         }
+        Err(AttachError::Refused(format!(
+            "Podman would send the copy's requests to containers in the network `{network}` that have its names; \
+             remove --allow external-networks, or stop these if nothing needs them: {}",
+            Vec::from_iter(namesakes).join(", ")
+        )))
     }
 
     /// Connects a container of `service`, which must not have started yet.
@@ -139,11 +140,15 @@ impl Project {
     }
 }
 
-/// Returns the names of the running containers in a network, in lower case.
-async fn names_in(docker: &Docker, network: &str) -> Result<BTreeSet<String>, AttachError> {
+/// Returns the running containers that a network knows by one of `names`.
+async fn namesakes_in(
+    docker: &Docker,
+    network: &str,
+    names: &BTreeSet<String>,
+) -> Result<BTreeSet<String>, AttachError> {
     let running = states::list(docker, ListContainersOptions::default()).await;
     let running = running.map_err(engine_error("list containers"))?;
-    let mut names = Vec::new();
+    let mut namesakes = BTreeSet::new();
     for id in running.into_iter().filter_map(|container| container.id) {
         let found = match states::inspect(docker, &id).await {
             Err(error) if is_gone(&error) => continue,
@@ -152,8 +157,13 @@ async fn names_in(docker: &Docker, network: &str) -> Result<BTreeSet<String>, At
         let Some(endpoint) = found.network_settings.and_then(|all| all.networks?.remove(network)) else {
             continue;
         };
-        names.extend(endpoint.aliases.unwrap_or_default());
-        names.extend(found.name);
+        let container = found.name.unwrap_or(id).trim_start_matches('/').to_owned();
+        let mut known_as = endpoint.aliases.unwrap_or_default();
+        known_as.extend(found.config.and_then(|config| config.hostname));
+        known_as.push(container.clone());
+        if known_as.iter().any(|known| names.iter().any(|name| name.eq_ignore_ascii_case(known))) {
+            namesakes.insert(container);
+        }
     }
-    Ok(names.iter().map(|name| name.trim_start_matches('/').to_ascii_lowercase()).collect())
+    Ok(namesakes)
 }

@@ -207,6 +207,8 @@ impl Project {
             return self.compose_up(copy, &["--detach"], site).await;
         }
         self.compose_up(copy, &["--no-start"], site).await?;
+        // The first check may be hours old, after a build or the wait for a turn.
+        self.check_real_networks(site.docker, options).await?;
         for container in site.containers().await? {
             let service = container.labels.as_ref().and_then(|labels| labels.get(SERVICE));
             if let Some((id, service)) = container.id.as_ref().zip(service) {
@@ -263,7 +265,7 @@ impl Site<'_> {
             return Ok(());
         }
         // The reason of a run has one line.
-        Err(message(&output.stderr).replace('\n', " "))
+        Err(message(&output.stderr).replace('\n', " | "))
     }
 
     async fn containers(&self) -> Result<Vec<ContainerSummary>, AttachError> {
