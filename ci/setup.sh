@@ -74,7 +74,7 @@ if [ "${1:-}" = --engines ]; then
     want /usr/lib/cni/loopback containernetworking-plugins
     want iptables iptables
 fi
-# Only ci/arm64/run needs these.
+# Only ci/platforms/arm64/run needs these.
 if [ "${1:-}" = --arm64 ]; then
     want aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu
     [ -e /usr/aarch64-linux-gnu/lib/libc.so ] || missing+=(libc6-dev-arm64-cross)

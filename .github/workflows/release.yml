@@ -87,7 +87,7 @@ jobs:
           path: dist
       - name: Build the image, and test it with the flags of the manual
         run: |
-          image=$(ci/image dist/stormglass-*-linux.tar.gz)
+          image=$(ci/packages/image dist/stormglass-*-linux.tar.gz)
           docker run --rm "$image" run raft-kv --backend simulated
           docker run --rm --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SYS_PTRACE --device /dev/fuse \
             --security-opt apparmor=unconfined "$image" run raft-kv --faults partition,kill,clock,disk --time-limit 60s

@@ -51,7 +51,7 @@ class File:
 
 
 def pages() -> list[Path]:
-    """Leaves out the guides that need an engine, which ci/container-guides runs."""
+    """Leaves out the guides that need an engine, which ci/examples/container-guides runs."""
     with_containers = {*ROOT.glob("docs/containers/*.md"), ROOT / "docs/own/scenarios.md"}
     in_docs = sorted(set(ROOT.glob("docs/**/*.md")) - with_containers)
     return [ROOT / "README.md", *in_docs]

@@ -7,7 +7,7 @@ only its verdict must repeat. A line `…` stands for lines that are left out; -
 The samples of a page run in order, in one Bash, in a directory with a copy of examples/. Commands without output do
 not run. A comment `# exits with 1` gives an exit code, and a command that exits with 254 shows its error. A code block
 whose first line is a comment with a file name becomes that file. STORMGLASS names the binary; the default is the debug
-build. ci/container-guides runs the pages that need containers.
+build. ci/examples/container-guides runs the pages that need containers.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""Tests ci/edit_times.py on a crate of one line."""
+"""Tests ci/measure/edit_times.py on a crate of one line."""
 
 import os
 import subprocess
@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "measure"))
 
 import edit_times
 from edit_times import Pair

@@ -14,7 +14,7 @@ from pathlib import Path
 from unittest import mock
 
 CI = Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(CI))
+sys.path.insert(0, str(CI / "measure"))
 
 import figures
 import hunts
@@ -107,11 +107,11 @@ class KnownFailures(Judging):
 
     def test_the_script_for_real_systems_builds_no_program_of_its_own(self):
         self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
-        Path("ci").mkdir()
+        Path("ci/measure").mkdir(parents=True)
         shutil.copy(CI / "real", "ci")
         shutil.copytree(CI / "suites", "ci/suites")
         # This directory has no crate, so a build would fail.
-        scripts = {"ci/setup.sh": "", "ci/servers": "", "ci/libraries": "", "given": 'echo "$@" >arguments'}
+        scripts = {"ci/setup.sh": "", "ci/servers": "", "ci/measure/libraries": "", "given": 'echo "$@" >arguments'}
         for name, body in scripts.items():
             Path(name).write_text(f"#!/bin/sh\n{body}\n")
             Path(name).chmod(0o755)
@@ -225,4 +225,4 @@ class RealGuards(unittest.TestCase):
         stages = tomllib.loads((CI / "stages.toml").read_text())["stages"]
         for name, guard in GUARDS.items():
             self.assertIn(guard["kind"], figures.KINDS)
-            self.assertEqual(stages[name]["run"], [f'ci/figures.py "$PROGRAM" {name}'])
+            self.assertEqual(stages[name]["run"], [f'ci/measure/figures.py "$PROGRAM" {name}'])

@@ -57,7 +57,7 @@ class Package(unittest.TestCase):
 
         [deb] = folder.glob("stormglass_7.8.9_*.deb")
         self.assertRegex(run("dpkg-deb", "--contents", deb), r"-rwxr-xr-x root/root .* \./usr/bin/stormglass\n")
-        # AppArmor 3 would fail on a profile in /etc, so postinst decides. ci/stock-kernel/run installs the package.
+        # AppArmor 3 would fail on a profile in /etc, so postinst decides. ci/platforms/stock-kernel/run installs the package.
         run("dpkg-deb", "--raw-extract", deb, "deb")
         self.assertFalse((folder / "deb/etc").exists())
         profile = re.search(r"^profile=/(.*)", (folder / "deb/DEBIAN/postinst").read_text(), re.MULTILINE)[1]

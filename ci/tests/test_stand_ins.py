@@ -1,4 +1,4 @@
-"""Tests the cache of ci/stand-ins, and its way to the public images. ci/stand_ins/tests starts the images."""
+"""Tests the cache of ci/stand-ins, and its way to the public images. ci/containers/stand_ins/tests starts the images."""
 
 import io
 import json
@@ -11,7 +11,7 @@ import time
 import unittest
 from pathlib import Path
 
-CI = Path(__file__).resolve().parents[1]
+CONTAINERS = Path(__file__).resolve().parents[1] / "containers"
 LIMIT_SECONDS = 120
 DAY_SECONDS = 24 * 3600
 # There is no registry here. This logs its arguments, and saves the archive beside it.
@@ -31,7 +31,7 @@ class StandIns(unittest.TestCase):
     def setUp(self):
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.cache = self.home / "servers/stand-ins"
-        self.ci = CI
+        self.ci = CONTAINERS
         (self.home / "docker").write_text(DOCKER)
         (self.home / "docker").chmod(0o755)
 
@@ -52,8 +52,8 @@ class StandIns(unittest.TestCase):
     def edit_in_a_clone(self, script):
         self.ci = self.home / "clone"
         for folder in ("stand_ins", "stand-in-scripts"):
-            shutil.copytree(CI / folder, self.ci / folder, copy_function=shutil.copy)
-        shutil.copy(CI / "stand-ins", self.ci)
+            shutil.copytree(CONTAINERS / folder, self.ci / folder, copy_function=shutil.copy)
+        shutil.copy(CONTAINERS / "stand-ins", self.ci)
         with (self.ci / "stand-in-scripts" / script).open("a") as file:
             file.write("# edited\n")
 

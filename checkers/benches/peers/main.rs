@@ -1,6 +1,6 @@
 //! Compares Stormglass with other checkers on the same files, one process at a time.
 //!
-//! Run `ci/peers`, or `cargo bench -p checkers --bench peers [-- WORDS]` with the paths of the peer
+//! Run `ci/measure/peers`, or `cargo bench -p checkers --bench peers [-- WORDS]` with the paths of the peer
 //! programs in `PORCUPINE` and `AWDIT`. A peer whose variable is unset is skipped.
 //! `WORDS` selects the rows whose names contain all the words.
 //!

@@ -1,4 +1,4 @@
-//! The advice on a machine that restricts user namespaces, as Ubuntu does. `ci/stock-kernel/run` follows it.
+//! The advice on a machine that restricts user namespaces, as Ubuntu does. `ci/platforms/stock-kernel/run` follows it.
 
 use std::ffi::{CStr, CString};
 use std::os::unix::ffi::OsStrExt;

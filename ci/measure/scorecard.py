@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints three tables of docs/about/measurements.md.
 
-Usage: ci/scorecard.py STORMGLASS systems|stampede|clients
+Usage: ci/measure/scorecard.py STORMGLASS systems|stampede|clients
 
 systems   the textbook systems as real processes: verdicts and availability under partitions, latency without faults
 stampede  the reads of one popular key of `cache` in the simulation, with and without the lock

@@ -1,6 +1,6 @@
 """Injects the faults that enter a process into a server that links to musl. Its own log shows their effect.
 
-    STORMGLASS=target/release/stormglass ci/docker python3 -B ci/stand_ins/tests/test_musl_faults.py
+    STORMGLASS=target/release/stormglass ci/docker python3 -B ci/containers/stand_ins/tests/test_musl_faults.py
 """
 
 import json
@@ -11,8 +11,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-CI = Path(__file__).resolve().parents[2]
-PROGRAM = Path(os.environ.get("STORMGLASS") or CI.parent / "target/release/stormglass").resolve()
+CONTAINERS = Path(__file__).resolve().parents[2]
+PROGRAM = Path(os.environ.get("STORMGLASS") or CONTAINERS.parents[1] / "target/release/stormglass").resolve()
 # Only a hung test reaches it.
 LIMIT_SECONDS = 600
 PROJECT = "services: { store: { image: stand-in/musl, restart: always } }"
@@ -33,7 +33,7 @@ elements = { path = "/", value = "json" }
 class Faults(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        subprocess.run([CI / "stand-ins", "musl"], check=True, timeout=LIMIT_SECONDS)
+        subprocess.run([CONTAINERS / "stand-ins", "musl"], check=True, timeout=LIMIT_SECONDS)
 
     def log_after(self, fault):
         """Performs a run that must be valid, and returns the log of the server."""

@@ -1,6 +1,6 @@
 """Starts each image, and checks the login and the shutdown that the public image documents.
 
-    ci/docker python3 -B ci/stand_ins/tests/test_behaviour.py [-k NAME]
+    ci/docker python3 -B ci/containers/stand_ins/tests/test_behaviour.py [-k NAME]
 
 With STORMGLASS_REAL_IMAGES=1, the same tests run on the public images, which shows where a stand-in differs.
 """

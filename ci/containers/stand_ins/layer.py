@@ -10,9 +10,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
-from .machine import CI, MACHINE, SYSTEM_PATH, TIMEOUT_SECONDS, Failure, Package, run
+from .machine import CONTAINERS, MACHINE, SYSTEM_PATH, TIMEOUT_SECONDS, Failure, Package, run
 
-SCRIPTS = CI / "stand-in-scripts"
+SCRIPTS = CONTAINERS / "stand-in-scripts"
 # As in Debian, these directories are links into /usr.
 MERGED = ("bin", "lib", "lib64", "sbin")
 # The user that most public images create for their server.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Counts the findings that a simulated hunt lists for one seeded bug, and exits with 1 if the median exceeds one.
 
-Usage: ci/groups.py STORMGLASS BUDGET SEED [PATTERNS]
+Usage: ci/measure/groups.py STORMGLASS BUDGET SEED [PATTERNS]
 
 PATTERNS are globs for the names of the bugs, separated by commas. A bug without a finding is left out.
 """

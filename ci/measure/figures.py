@@ -20,7 +20,7 @@ import hunts
 from mistakes import measure
 
 Json = dict[str, Any]
-FIGURES = Path(__file__).resolve().parent / "figures.toml"
+FIGURES = Path(__file__).resolve().parents[1] / "figures.toml"
 TIMEOUT_SECONDS = 7200
 VALID = 0
 INVALID = 1
@@ -164,7 +164,7 @@ KINDS: dict[str, Callable[[str, Json], Iterator[str]]] = {
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="ci/figures.py", description=__doc__)
+    parser = argparse.ArgumentParser(prog="ci/measure/figures.py", description=__doc__)
     parser.add_argument("program", metavar="STORMGLASS")
     parser.add_argument("guard", metavar="GUARD")
     parser.add_argument("--file", type=Path, default=FIGURES, help="read the guards from this file")

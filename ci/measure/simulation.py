@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how fast the simulation finds each seeded bug, and how small shrinking makes it.
 
-Usage: ci/simulation.py STORMGLASS find|rate|shrink|guided [PATTERN [STARTS]]
+Usage: ci/measure/simulation.py STORMGLASS find|rate|shrink|guided [PATTERN [STARTS]]
 
 find    the time and the seeds to the first run with the bug's anomaly, and a control with the same seeds
 shrink  the size of that run after `stormglass shrink`

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 BUILD_LIMIT_SECONDS = 2 * 60 * 60
 
 
@@ -69,7 +69,7 @@ def measure(root: Path, pairs: list[Pair]) -> Iterator[tuple[Pair, Times]]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="ci/edit_times.py", description=__doc__)
+    parser = argparse.ArgumentParser(prog="ci/measure/edit_times.py", description=__doc__)
     parser.add_argument("pairs", nargs="*", metavar="PAIR", help=f"any of {', '.join(PAIRS)} (default: all)")
     names = parser.parse_args().pairs or list(PAIRS)
     if unknown := [name for name in names if name not in PAIRS]:
@@ -83,7 +83,7 @@ def main() -> int:
         for pair, times in measure(ROOT, [PAIRS[name] for name in names]):
             print(f"| `{pair.file}` | `{pair.test}` | {times.seconds:.0f} | {times.cpu_seconds:.0f} |", flush=True)
     except (OSError, subprocess.SubprocessError) as error:
-        print(f"ci/edit_times.py: {error}", file=sys.stderr)
+        print(f"ci/measure/edit_times.py: {error}", file=sys.stderr)
         return 1
     return 0
 

@@ -6,8 +6,8 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-CI = Path(__file__).resolve().parent.parent
-SERVERS = Path(os.environ.get("STORMGLASS_SERVERS") or CI.parent / "target/servers").resolve()
+CONTAINERS = Path(__file__).resolve().parent.parent
+SERVERS = Path(os.environ.get("STORMGLASS_SERVERS") or CONTAINERS.parents[1] / "target/servers").resolve()
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 TIMEOUT_SECONDS = 600
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Measures what a blind hunt finds, and exits with 1 if it finds nothing. ci/figures.py has the floors.
+"""Measures what a blind hunt finds, and exits with 1 if it finds nothing. ci/measure/figures.py has the floors.
 
-Usage: ci/hunts.py STORMGLASS simulated|local|known BUDGET SEED [PATTERNS]
+Usage: ci/measure/hunts.py STORMGLASS simulated|local|known BUDGET SEED [PATTERNS]
 
 simulated, local  Each seeded bug gets one hunt on that backend, with only its target, its name, and the option without
                   which it is refused.
@@ -25,7 +25,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-KNOWN_FAILURES = Path(__file__).resolve().parent / "suites/real.toml"
+KNOWN_FAILURES = Path(__file__).resolve().parents[1] / "suites/real.toml"
 MODES = ("simulated", "local", "known")
 TIMEOUT_SECONDS = 7200
 
