@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bson::{Bson, Document, doc};
 use workloads::{Capability, Op};
 
-use super::driver::{Driver, RUN_NAME, Security, one_of};
+use super::driver::{Driver, RUN_NAME, Security, Settings, one_of};
 use super::error::ClientError;
 use super::interactive::{self, Interactive, Session};
 use super::protocol::{Connection, Protocol};
@@ -39,6 +39,7 @@ pub(crate) const DRIVER: Driver = Driver {
         "auth_database",
         "database",
         "write_concern",
+        "journal",
         "read_concern",
         "members",
         "election_timeout_ms",
@@ -50,7 +51,6 @@ pub(crate) const DRIVER: Driver = Driver {
     endpoints: None,
     etcd_membership: false,
     build: |settings| {
-        let write = settings.get("write_concern").and_then(|text| text.parse().ok());
         Arc::new(MongoDb {
             login: Login::of(settings),
             security: settings.security(),
@@ -58,11 +58,7 @@ pub(crate) const DRIVER: Driver = Driver {
                 database: settings.get("database").unwrap_or_else(|| settings.run_name()),
                 prefix: settings.get(RUN_NAME).map(|name| format!("{name}_")).unwrap_or_default(),
             },
-            concerns: Concerns {
-                write: write.map_or_else(|| "majority".into(), Bson::Int32),
-                read: settings.get("read_concern").unwrap_or_else(|| "linearizable".to_owned()),
-                any_member: settings.reads == "any",
-            },
+            concerns: Concerns::of(settings),
             members: settings.get("members"),
             election_timeout_ms: settings.get("election_timeout_ms").and_then(|text| text.parse().ok()),
         })
@@ -76,6 +72,7 @@ fn check_field(name: &str, value: &str) -> Result<(), String> {
     let is_count = value.parse().is_ok_and(|count: i32| count > 0);
     match name {
         "read_concern" => one_of(value, &["linearizable", "snapshot", "majority", "local"]),
+        "journal" => one_of(value, &["default", "true", "false"]),
         "write_concern" if !is_count && value != "majority" => {
             Err(format!("`{value}` is not a write concern; expected majority, or a number of members from 1"))
         }
@@ -89,14 +86,30 @@ fn check_field(name: &str, value: &str) -> Result<(), String> {
 #[derive(Clone)]
 struct Concerns {
     write: Bson,
+    /// The write concern's `j`. Without it, the server decides whether a write waits for the journal.
+    journal: Option<bool>,
     read: String,
     /// Whether secondaries answer reads outside transactions.
     any_member: bool,
 }
 
 impl Concerns {
+    fn of(settings: &Settings) -> Self {
+        let members = settings.get("write_concern").and_then(|text| text.parse().ok());
+        Concerns {
+            write: members.map_or_else(|| "majority".into(), Bson::Int32),
+            journal: settings.get("journal").and_then(|text| text.parse().ok()),
+            read: settings.get("read_concern").unwrap_or_else(|| "linearizable".to_owned()),
+            any_member: settings.reads == "any",
+        }
+    }
+
     fn of_writes(&self) -> Document {
-        doc! {"writeConcern": {"w": &self.write}}
+        let mut concern = doc! {"w": &self.write};
+        if let Some(journal) = self.journal {
+            concern.insert("j", journal);
+        }
+        doc! {"writeConcern": concern}
     }
 
     fn of_reads(&self) -> Document {
@@ -267,6 +280,21 @@ impl Protocol for MongoDb {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_write_concern_has_j_only_on_request() {
+        for (journal, expected) in [
+            ("default", doc! {"w": 1}),
+            ("true", doc! {"w": 1, "j": true}),
+            ("false", doc! {"w": 1, "j": false}),
+        ] {
+            assert_eq!(check_field("journal", journal), Ok(()));
+            let fields = [("write_concern", "1".to_owned()), ("journal", journal.to_owned())];
+            let settings = Settings { fields: fields.into(), reads: "primary" };
+            assert_eq!(Concerns::of(&settings).of_writes(), doc! {"writeConcern": expected});
+        }
+        assert!(check_field("journal", "yes").is_err());
+    }
 
     #[test]
     fn replica_sets_with_one_name_differ_by_their_members() {

@@ -113,12 +113,13 @@ fn the_projects_that_assume_more_of_their_platform_are_valid() {
     engine.load("python=python:3.11 postgresql-18=postgres:18 mongo=mongo:8");
     let login = "{ MONGO_INITDB_ROOT_USERNAME: root, MONGO_INITDB_ROOT_PASSWORD: example }";
     engine.dir.file("login.yaml", &format!("services: {{ db: {{ environment: {login} }} }}"));
+    // With `majority`, a single MongoDB 8 answers before it has flushed its journal, so a kill can lose a write.
+    let mongodb = "mongodb --compose mongo.yaml --opt write-concern=1 --opt journal=true";
     for args in [
         "syncfs/target.toml --faults disk:lose-unsynced --rate 20 --time-limit 10s --seed 1",
         "postgres --compose postgres.yaml",
-        // A single MongoDB 8.3.7 does lose a write in some kills.
-        "mongodb --compose mongo.yaml --faults pause",
-        "mongodb --compose mongo.yaml --compose login.yaml --opt user=root --opt password=example --faults pause",
+        mongodb,
+        &format!("{mongodb} --compose login.yaml --opt user=root --opt password=example"),
         "redis --compose secret/compose.yaml --faults none",
         "redis --compose optional.yaml --faults none",
         "redis --compose default-route.yaml --faults none",
