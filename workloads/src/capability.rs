@@ -1,4 +1,17 @@
 //! The groups of operations that systems support and workloads require.
+//!
+//! # How to add
+//!
+//! - **Workload.** `workloads/src/NAME.rs` and `workloads/src/lib.rs`. Every target with the required capabilities
+//!   then offers it. Tests require a section in `harness/src/drivers/reference_table/table.txt`, a case in
+//!   `targets/tests/it/program_workloads.rs`, a row in `docs/reference/clients.md` and in
+//!   `docs/reference/workloads.md`, and a file in `examples/workloads/built-in/`. If its anomalies need certain
+//!   sizes, state them in `needs`.
+//! - **Workload with a new operation.** Also `workloads/src/{capability,action}.rs`, and the capability in the
+//!   `DRIVER` of each client that offers it, such as in `targets/src/clients/redis.rs`. Clients with transactions
+//!   and the reference store perform any `Action` on registers; one on other data needs a case in each.
+//! - **Behavior of the reference store.** `workloads/src/reference/{behavior,store}.rs`, and a line in each section
+//!   of `harness/src/drivers/reference_table/table.txt`.
 
 use checkers::Value;
 

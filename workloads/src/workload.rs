@@ -90,7 +90,7 @@ pub struct Setting {
 ///
 /// A workload that uses existing operations needs no change to any target, and a client program receives a
 /// new operation unchanged if its target file lists the workload. For a built-in client, a new operation
-/// needs a [`Capability`] that its protocol lists and performs. `ARCHITECTURE.md` names the files.
+/// needs a [`Capability`] that its protocol lists and performs. `capability.rs` names the files.
 pub trait Workload: Send + Sync {
     /// Returns the name for `--workload`, such as `register`.
     fn name(&self) -> &'static str;

@@ -1,4 +1,7 @@
 //! The anomalies by name, with everything that an output says about each.
+//!
+//! A row has the title, summary, advice and picture. Its `Standing` says whether it ends a run early, and whether
+//! final reads can undo it. Advice that is shared, or that depends on replicas or a disk, is in `advice.rs`.
 
 use super::advice::{
     ATOMIC_UPDATES, Advice, CATCHING_UP, CAUSALITY, DECISIONS, DOUBLE_UPDATES, DROPPED_EVENTS, FAILED_WRITES,

@@ -2,6 +2,14 @@
 //!
 //! Each entry of the registry states all of its [`Facts`], so a new checker does not compile without them. They are
 //! looked up by name, which every wrapper forwards and every stored result has.
+//!
+//! # How to add
+//!
+//! - **Checker.** `checkers/src/invariants/{NAME,mod}.rs` and an entry in `checkers/src/registry/checkers.rs`. The
+//!   compiler demands its `Facts` (`registry/facts.rs`), including its guarantee in words, which runs, workload
+//!   files and reports follow. For workload files with built-in clients, name it in `workloads/src/capability.rs`.
+//!   Tests require a row in `checkers/tests/suite/untested.rs`. Test it against a brute-force oracle: 5,000
+//!   histories in `ci/test`, 100,000 in `ci/nightly`.
 
 /// The properties of a checker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

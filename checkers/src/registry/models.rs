@@ -1,4 +1,6 @@
 //! The models by name.
+//!
+//! A new model needs an entry here, `checkers/src/objects/models/{NAME,mod}.rs` and `checkers/src/basics/state.rs`.
 
 use super::entry::{Entry, Listed, build, listing};
 use super::facts::{Facts, Keys, Requests};

@@ -1,4 +1,6 @@
 //! What a sync makes durable: that which survives on both ext4 and XFS.
+//!
+//! `harness/tests/local_world/disk_sequences.py` has the table of cases.
 
 use std::io;
 use std::ops::Range;

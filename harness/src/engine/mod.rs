@@ -18,6 +18,20 @@
 //! | `memory` | memory limits, and the verdict when memory runs out |
 //! | `result_files` | writes `results.json`, the report and the summary |
 //! | `metrics` | metrics for Prometheus |
+//!
+//! # How to add
+//!
+//! - **Backend.** A module in `harness/machines/src/backend/` that creates an `Environment`, and a variant in
+//!   `backend/{kind,mod}.rs`. The compiler asks for its `capabilities` in `kind.rs`, its options in
+//!   `plan/backend.rs`, its host names in `host_names.rs` beside that, and the kernel features of its faults in
+//!   `doctor/faults.rs`.
+//! - **Field of `plan.json`.** `StoredPlan` in `results/src/record/stored_plan/mod.rs`, and `plan/record.rs`.
+//! - **Flag of `run`.** `flags/{args,values}.rs`, `plan.rs` and the file that uses it. The compiler asks for its
+//!   place in the "run again" line, and for its value in `harness/src/compat/cli/functions.rs`.
+//! - **Metric.** `harness/src/recorder/tally.rs` and `metrics/text.rs`.
+//! - **CI system that a run records.** `SYSTEMS` in `run/context.rs`.
+//! - **Event that others cause on a running server.** `run/servers.rs`, `results/src/record/server_events.rs`,
+//!   `results/src/account/overview/events.rs` and `results/report/incidents.js`.
 
 pub(crate) mod backend;
 mod chart_overview;

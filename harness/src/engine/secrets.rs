@@ -1,4 +1,7 @@
 //! Masks the secrets in the arguments of a run, wherever they are stored or shown, and those that its setup creates.
+//!
+//! The run's files are masked before the check, so no fingerprint contains a secret. Only the process of a run
+//! knows the secrets from its setup.
 
 pub(crate) mod deployed;
 pub(crate) mod given;

@@ -1,4 +1,8 @@
 //! The events that a step can wait for.
+//!
+//! The fault runner polls for most triggers, so their faults begin slightly after the event. For `connection` and
+//! `transfer`, it reads counters that the switch or the simulator keeps for each link, and parses no protocol of a
+//! server.
 
 use std::num::NonZeroU64;
 

@@ -10,6 +10,13 @@
 //! | `log_errors` | the error that a server's log repeats |
 //! | `suite_run`, `frequency` | a run in a few fields, and how often a command showed a violation |
 //! | `maelstrom` | the figures and the history in Maelstrom's terms |
+//!
+//! # How to add
+//!
+//! - **Field of `results.json` that follows from the history.** `overview/`.
+//! - **Table of expected against seen for an anomaly.** `contrast/`.
+//! - **Rule for the operation that did lasting damage.** `contrast/damage.rs`; `cause/trail.rs` follows its
+//!   messages.
 
 pub(crate) mod cause;
 pub(crate) mod contrast;

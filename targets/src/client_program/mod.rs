@@ -3,6 +3,11 @@
 //!
 //! Each client process in the history has at most one operation in flight. It is one OS process, unless
 //! the program offers to serve several clients.
+//!
+//! A process that serves several clients is never paused or killed by a fault.
+//!
+//! A new feature of the helpers belongs in all four languages in `targets/helpers/`, and in the copy in
+//! `examples/tiny-store/`.
 
 mod answer;
 mod attach;

@@ -1,4 +1,20 @@
 //! The description of a built-in protocol: its name, its settings and what it supports.
+//!
+//! # How to add
+//!
+//! - **Protocol.** `targets/src/clients/{NAME,mod,definite}.rs`, and its URL in `targets/src/types/access.rs`. With
+//!   `begin` and `commit`, implement `Session` of `interactive.rs`, or for SQL only `Sql` of `sql.rs`.
+//!   `targets/src/file/attached/mod.rs` lists what containers need.
+//! - **Drill.** `targets/src/clients/PROTOCOL/drills.rs`, or for a built-in server as in
+//!   `targets/src/systems/raft_kv/resize.rs` and `targets/src/systems/redis/reshard.rs`. With `during_isolation`,
+//!   the schedule begins it with each `partition:primaries`.
+//! - **Membership changes of a protocol.** `targets/src/clients/PROTOCOL/members.rs` and
+//!   `targets/src/file/members.rs`.
+//! - **Comparison of a system's replicas.** `Protocol::replica_reads` and `Capability::ReplicaReads` if a request
+//!   can name a replica. Otherwise `Protocol::digests`, as in `targets/src/clients/nats/digest.rs`.
+//! - **etcd call.** Its method and messages in `targets/src/clients/etcd/api.rs`, for both interfaces.
+//! - **Redis command in a workload.** `targets/src/clients/redis/{keys,usage}.rs`,
+//!   `targets/src/existing_servers/footprint/preflight.rs` and the ACL in `docs/reference/endpoints.md`.
 
 use std::collections::BTreeMap;
 use std::path::Path;

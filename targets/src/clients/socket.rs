@@ -1,5 +1,7 @@
 //! The connections of built-in clients: TCP or Unix sockets, with optional TLS. Those of workload
 //! clients pass through the [proxy].
+//!
+//! A task-local scope selects the proxy, so a spawned task connects directly, as the harness does.
 
 use std::time::Duration;
 

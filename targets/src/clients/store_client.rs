@@ -1,5 +1,8 @@
 //! A workload client for any store. It reuses connections, enforces timeouts and maps errors to
 //! outcomes.
+//!
+//! A request that is dropped before its commit or write was sent is `fail`. A `final-read` reads the home node's
+//! own copy, if the protocol can.
 
 use std::collections::HashMap;
 use std::sync::Arc;

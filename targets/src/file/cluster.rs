@@ -1,4 +1,6 @@
 //! The `[cluster]` table. `docs/reference/target-files.md` documents each field.
+//!
+//! A new field of a step belongs here and in `step.rs`. `formation.rs` runs the steps.
 
 use std::path::Path;
 

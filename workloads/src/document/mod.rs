@@ -6,6 +6,8 @@
 //! | `field` | **start here**: a value with its location, and its conversions |
 //! | `parse` | from text to fields, and the hints for syntax errors |
 //! | `location` | locations and errors |
+//!
+//! A new field needs its name in the list of its table, and a conversion from `field.rs`, which words the errors.
 
 mod field;
 mod location;

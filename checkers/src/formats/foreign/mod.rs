@@ -1,4 +1,7 @@
 //! The formats of other tools, and the table of all formats.
+//!
+//! A new format needs a file, and entries here and in the parent module. A test requires a sample in
+//! `checkers/tests/suite/formats_fuzz.rs`.
 
 pub mod awdit;
 pub mod charset;

@@ -8,6 +8,8 @@
 //! | `redis`, `postgres`, `http` | one protocol each |
 //! | `statement`, `route` | the name of a statement or a path, without its values |
 //! | `input` | lines and fields that arrive in pieces |
+//!
+//! A new protocol needs a file here, a case in `recognize`, and its reads and preparations in `nature.rs`.
 
 mod http;
 mod input;

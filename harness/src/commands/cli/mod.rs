@@ -14,6 +14,14 @@
 //! | `lookup`, `maintenance` | `list` and `manual`; `doctor` and `clean` |
 //! | `hidden` | `node`, `agent` and `bench` |
 //! | `help` | the list of all commands by task, and the short pages of `-h` |
+//!
+//! # How to add
+//!
+//! - **Command.** In `harness/src/commands/cli/`, its struct, a variant of `Command` in `mod.rs`, and its group in
+//!   `help.rs`. If its `-h` exceeds a screen, also a page in `help/short_pages.rs` beside that. Then
+//!   `harness/src/commands/NAME.rs` and `harness/src/commands/dispatch.rs`.
+//! - **Flag of `check`.** `histories.rs` and `harness/src/commands/check/{flags,choice}.rs`.
+//! - **Flag of `explore`, `shrink` or `confirm`.** `search.rs` and the command's file.
 
 mod help;
 mod hidden;

@@ -11,6 +11,13 @@
 //! | `explore`, `guide` | many simulated seeds, and schedules that lead to new states |
 //! | `repeat` | checks that a simulated seed repeats |
 //! | `shrink` | the smallest scenario that still fails |
+//!
+//! A simulated search takes its results in the order of its jobs, whatever the number of threads.
+//!
+//! # How to add
+//!
+//! - **Way for `shrink` to reduce a run.** A function in `CUTS` of `shrink/cuts.rs`.
+//! - **Mutation of `explore --guided`.** `change` in `guide.rs`.
 
 pub(crate) mod activity;
 pub(crate) mod calls;

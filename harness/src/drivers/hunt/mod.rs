@@ -21,6 +21,14 @@
 //! | `store`, `merge` | the directory and reports of a hunt; those of several shards |
 //! | `file` | a hunt in a suite file, and known findings |
 //! | `display`, `summary` | the progress, and the end |
+//!
+//! # How to add
+//!
+//! - **Value that a hunt draws.** `draw.rs`; `shuffles.rs` and `trials.rs` beside it for the runs with a shuffle or
+//!   with trials. Add no run that stages one known bug, and tune only on `ci/mistakes/development/`. If one target
+//!   needs another value, `Tuning` in `targets/src/adapter/hunting.rs`.
+//! - **Theme of a hunt of users' own code.** `Theme` in `own_code/mod.rs`, and a file beside it. Tune only on
+//!   `ci/bugs/development/`.
 
 mod appeal;
 mod attendant;

@@ -1,4 +1,6 @@
 //! Takes a campaign through the cluster: submit, wait, stop, collect, clean up.
+//!
+//! A temporary volume claim is deleted only after its results are downloaded.
 
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};

@@ -16,6 +16,19 @@
 //! | `reports` | writes and prints the final results |
 //! | `junit`, `job_summary` | files for CI systems, which `run` and `check` also write |
 //! | [`progress`] | the progress display |
+//!
+//! Suites and hunts resume and merge by the same rules: `Earlier` in `folder`, and `Plan::difference` in `results`.
+//! A merge is the union of the attempts, and one function derives every verdict.
+//!
+//! A run's result is in the journal before its files are removed, and the history of a killed run is checked.
+//!
+//! # How to add
+//!
+//! - **Flag of `suite`.** `harness/src/drivers/flags/suite.rs`, and `shard_arguments` in
+//!   `harness/src/drivers/kubernetes/mod.rs`. `UPDATE_MANIFEST=1` makes the tests rewrite
+//!   `ci/pipelines/kubernetes.yaml`.
+//! - **Fact about a run in suite reports.** `RunDetails` in `results/src/collections/suite/campaign/record.rs`, and
+//!   `results/src/collections/suite/view.rs`.
 
 mod case;
 mod child;

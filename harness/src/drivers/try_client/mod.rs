@@ -14,6 +14,8 @@
 //! | `faults` | the tests with paused and killed servers |
 //! | `sockets` | breaks the connections of clients |
 //! | `report` | the findings and their text |
+//!
+//! A new kind of finding belongs in `report/problem.rs`.
 
 mod client;
 pub(crate) mod cluster;

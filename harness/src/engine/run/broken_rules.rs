@@ -1,4 +1,7 @@
 //! Records the broken rules that client programs and workers report, and thins out a flood of them.
+//!
+//! A client's violation is recorded before its next answer is read, and a flood of reports hides none that would
+//! count later.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,6 @@
 //! Judges the growing history of a real run, so that the run can end at the first proven violation.
+//!
+//! A run ends early only at an anomaly that no later event can undo, and the final check gives the verdict.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};

@@ -1,4 +1,6 @@
 //! Runs the set-up operations of a workload, one at a time and each until it succeeds.
+//!
+//! An operation is repeated after `info` only if that is harmless.
 
 use std::time::Duration;
 

@@ -4,6 +4,19 @@
 //! |---|---|
 //! | `protocol` | the requests |
 //! | `outcome` | what a test is told at its end |
+//!
+//! `stormglass drive` performs an ordinary run without a schedule. A test library asks for each fault, which is
+//! planned like an entry of `--faults` and performed as one step. The test is one more client of the proxy. Its
+//! ports come from sockets that were created before the sandbox, so its process stays outside.
+//!
+//! | part | place |
+//! |---|---|
+//! | The libraries, and their packages | `harness/testing/`, `ci/packages/` |
+//! | The defaults for tests, and the plan of one fault | `harness/src/engine/plan/driven.rs` |
+//! | Answering requests, and judging one test of a shared run | `harness/src/engine/run/driven/` |
+//! | Steps that a caller begins and ends | `harness/src/faults/runner/{on_demand,watchers}.rs` |
+//! | Addresses, URLs, and the readiness of each container | `targets/src/client_program/entrance.rs`, `targets/src/file/attached/test_ports.rs` |
+//! | A test's failure in the verdict and the report | `results/src/judgement/rules/user_tests.rs`, `results/src/account/explanation/user_tests.rs` |
 
 pub(crate) mod outcome;
 pub(crate) mod protocol;

@@ -7,6 +7,8 @@
 //! | `generator`, `requests` | generator programs and their protocol |
 //! | `checker`, `answer` | checker programs and their verdicts |
 //! | `program` | starting a program, and the words for its failures |
+//!
+//! Opening a stored run never executes its programs, and the evidence of a checker program is validated.
 
 mod answer;
 mod checker;

@@ -2,6 +2,21 @@
 //! connections between the roles of a service.
 //!
 //! There are no probes here: the evidence is what a fault did to the traffic.
+//!
+//! # Adding a connection fault
+//!
+//! These faults are matched by name, so the compiler does not report a place that is missing.
+//!
+//! | part | place |
+//! |---|---|
+//! | Its name and its row | `harness/src/faults/kinds/network.rs` |
+//! | Its rule for each carrier | `rules.rs` |
+//! | The proxy of the clients | `targets/src/io/proxy/{rule,connection}.rs` |
+//! | The switch between roles | `harness/network/src/switch/connections.rs` |
+//! | Refusing it where no carrier has it | `harness/src/engine/plan/faults/{connections,call_points}.rs` |
+//! | Its effect on a held call | `harness/calls/src/gate.rs`, `harness/network/src/switch/flows.rs`, `harness/src/faults/runner/call_points.rs` |
+//! | Hunts | `harness/src/drivers/hunt/choice.rs`, `harness/src/drivers/hunt/own_code/` |
+//! | The advice after a violation | `results/src/account/explanation/next_step.rs` |
 
 mod rules;
 

@@ -1,4 +1,14 @@
 //! Stops servers at a file operation, so that a fault strikes exactly there.
+//!
+//! | part | place |
+//! |---|---|
+//! | The syntax of a point, such as `after:rename(snap/*)#2` | `harness/disk/src/point.rs` |
+//! | The trap, which holds back the reply to that call and every later change | `harness/disk/src/trap.rs` |
+//! | The counts of calls, and the last calls before a crash | `harness/disk/src/calls.rs` |
+//! | The step at a first start, which runs before the load | `harness/src/faults/runner/first_start.rs`, `harness/src/engine/run/execute/start.rs` |
+//! | Refusing a point that cannot work | `harness/src/engine/plan/faults/file_points.rs` |
+//! | The points that a hunt tries next | `harness/src/drivers/hunt/points.rs`, from the counts that `harness/src/drivers/failure_search/calls.rs` reads |
+//! | Tying a timed crash to a point | `at_file_operations` in `harness/src/drivers/failure_search/shrink/cuts.rs` |
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

@@ -6,6 +6,9 @@
 //! | `between_faults` | whether the next fault may begin |
 //! | `worker_test` | stops the workers that work, to tell a standby from a worker that is stuck |
 //! | `upgrade` | waits until a new version has done real work |
+//!
+//! No later fault may repair a part unseen. A drawn step therefore waits until every part has worked
+//! (`awaits_parts` of the pacer), and a silent worker is never restarted for a test.
 
 mod between_faults;
 pub(super) mod upgrade;

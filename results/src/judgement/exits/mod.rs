@@ -1,4 +1,6 @@
 //! Lists every exit of a process with the rule that excuses it.
+//!
+//! A restart policy excuses an exit, never its cause.
 
 use std::collections::BTreeMap;
 

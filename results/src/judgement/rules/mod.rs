@@ -8,6 +8,18 @@
 //! | `lost_node`, `unfinished`, `late_data`, `interference`, `old_data`, `unobserved_sync` | which violations are not proven |
 //! | `coverage`, `progress`, `incomplete`, `unsettled`, `final_reads`, `fault_effect` | whether the run tested enough |
 //! | `gaps` | whether an `unknown` is harmless |
+//!
+//! Missing data is not called lost while it still arrives, a process is down or a queue has stopped delivering. A
+//! loss that an unobserved sync could explain is `unknown`.
+//!
+//! # How to add
+//!
+//! - **Kind of failure.** `results/src/judgement/kind.rs`, a rule here that attaches it to its result, and its call
+//!   in `judge.rs`. A test requires a row in `harness/tests/cli/judgement/table.txt`.
+//! - **Excuse.** `ExcuseRule` in `results/src/judgement/observation.rs`, a file in `rules/` beside it, and a row in
+//!   `docs/reference/failures.md`.
+//! - **Limit on availability.** `targets/src/types/availability.rs`, `harness/src/engine/{flags,plan}/limits.rs`,
+//!   `results/src/record/limits.rs`, a file in `limits/`, and an anomaly.
 
 pub(crate) mod assertions;
 pub(crate) mod availability;

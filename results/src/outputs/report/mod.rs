@@ -1,6 +1,18 @@
 //! Renders `report.html`, a single file that works offline.
 //!
 //! Start at [`render`]. The scripts of the page are in `results/report/`.
+//!
+//! The timeline, the charts and the logs share one time range, and a fault class has one colour. Text from servers
+//! and users is never parsed as HTML.
+//!
+//! # How to add
+//!
+//! - **Section of the report.** A module in `results/report/sections/`, and `results/report/main.js`.
+//!   `results/src/outputs/page/bundle.rs` describes the module syntax.
+//! - **Column in the results and the report.** A `#[serde(default)]` field in the table's struct, such as in
+//!   `results/src/record/impact.rs`, and its module in `results/report/sections/`. This extends a released type, so
+//!   first move that to `compat` and give the product a `#[non_exhaustive]` one.
+//! - **Rule of the lock, set or queue checker.** Also its picture, in `scene/{locks,losses}.rs`.
 
 mod columns;
 mod data;

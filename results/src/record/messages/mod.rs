@@ -1,4 +1,17 @@
 //! The messages, decisions and states of a run, as `messages.jsonl` stores them.
+//!
+//! Everything after this file is the same for simulations and for the router, and never affects the verdict.
+//!
+//! | part | place |
+//! |---|---|
+//! | The journal of a simulation: messages, logs, states and contradicted facts | `targets/serving/src/simulator/journal.rs` |
+//! | Both sides of a broken invariant | `targets/serving/src/simulator/disagreement.rs` |
+//! | Writing the file | `harness/src/engine/backend/{simulated,routed}/journal.rs` |
+//! | Finding the cause, and telling it | `results/src/account/cause/` |
+//! | Reading the words of a file from version 0.3 | `upgrade.rs` |
+//! | The moves of a partition, and the exact leaders of a simulation | `results/src/record/nemesis/changes.rs` |
+//! | Compressing it in chunks for the report | `results/src/outputs/report/messages.rs` |
+//! | The diagram and the state panel | `results/report/messages/` |
 
 mod heartbeats;
 mod upgrade;

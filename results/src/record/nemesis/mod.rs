@@ -7,6 +7,8 @@
 //!
 //! Another tool can call a fault `crash` or `eviction`. A history without the phases of a run therefore has no
 //! crashes, and its marks are only drawn.
+//!
+//! A new event is a struct in `events.rs`. Write it with `record_event`, and read it through `NemesisLog`.
 
 pub(crate) mod active;
 mod changes;

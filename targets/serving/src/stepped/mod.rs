@@ -12,6 +12,8 @@
 //! | `recording` | the events of a stored run, for a replay under a debugger |
 //! | `shared_core` | keeps the simulation and the program on one core |
 //! | `transcript` | finds the event at which two runs of a seed part |
+//!
+//! A new event or effect belongs in `node.rs` and `effect.rs`, and in each helper in `targets/helpers/simulated/`.
 
 mod effect;
 mod node;

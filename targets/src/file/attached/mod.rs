@@ -16,6 +16,19 @@
 //! | `sample_requests` | a write and a read for the steps of a finding |
 //! | `test_ports` | the port and the login of each container, for the user's own tests |
 //! | `adapter` | the interface to the harness |
+//!
+//! # Adding a database
+//!
+//! Products are matched by the name of their protocol, so the compiler does not report a place that is missing.
+//!
+//! | part | place |
+//! |---|---|
+//! | Its images, programs and port | `products.rs` |
+//! | Its logins, secrets and certificates | `logins.rs`, `secrets.rs`, `tls.rs` |
+//! | Which servers the clients use, and with which workloads | `selection.rs`, `answering.rs`, `clients.rs` |
+//! | Its data directory | `harness/machines/src/backend/attached/compose/data.rs` |
+//! | Reading its settings | `harness/machines/src/backend/attached/usual_clients.rs` |
+//! | A finding's steps without Stormglass | `harness/src/drivers/hunt/plain_steps/` |
 
 mod adapter;
 mod announcing;

@@ -4,6 +4,18 @@
 //! |---|---|
 //! | `client` | performs the steps that the workload names |
 //! | `script` | writes a race as a Python program |
+//!
+//! Scenarios are one more workload. Its generator keeps the same `Ledger` of trials as the checker, and so knows
+//! which serial trials and further looks the verdict will need. The checker still decides from the history alone.
+//!
+//! | part | place |
+//! |---|---|
+//! | One request, for scenarios and for the rules of a store | `targets/src/file/request/` |
+//! | Choosing the next trial | `workloads/src/scenarios/` |
+//! | Comparing trials | `checkers/src/invariants/scenarios/` |
+//! | Faults and holds inside a request | `harness/src/engine/run/scenarios.rs`, `harness/src/faults/runner/requests.rs` |
+//! | The runs of a hunt | `harness/src/drivers/hunt/scenario_runs.rs` |
+//! | Drafts | `harness/src/commands/new/openapi/` |
 
 pub(super) mod client;
 pub(super) mod script;

@@ -10,6 +10,12 @@
 //! | `topology` | the neighbors that `broadcast` suggests |
 //! | `client` | operations as requests, and replies as outcomes |
 //! | `deviation` | what a program does that Maelstrom would treat differently |
+//!
+//! # How to add
+//!
+//! - **Service or operation for Maelstrom programs.** `{services,client}.rs`.
+//! - **Difference from Maelstrom.** `deviation.rs` if a message shows it, or
+//!   `results/src/account/maelstrom/differences.rs` if the history does; and a row in `docs/own/maelstrom.md`.
 
 mod client;
 mod deviation;

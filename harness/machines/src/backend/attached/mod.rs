@@ -15,6 +15,27 @@
 //! | `engine` | the containers of a Docker engine |
 //! | `pods` | the pods of a cluster |
 //! | `names`, `error` | the names of roles; what can go wrong |
+//!
+//! A resolved Compose file and the JSON of a pod stay in memory, because they contain the environment. A Compose
+//! copy and its original never find each other by a name of the project.
+//!
+//! # Related code
+//!
+//! | part | place |
+//! |---|---|
+//! | Old data: telling it from code and settings, hiding a set's old elements, and doubting what it could explain | `compose/data.rs`, `harness/src/engine/run/old_elements.rs`, `results/src/judgement/rules/old_data.rs` |
+//! | Reading the flags, once for all runs of a search | `harness/src/engine/deployment.rs` |
+//! | Recognizing servers, their logins and secrets, and the roles. Settings only suggest; the answers of the servers decide | `targets/src/file/attached/`, `targets/src/clients/standing.rs` |
+//! | Telling a slow start from one that is stuck | `harness/machines/src/nodes/cluster/attached/progress.rs` |
+//! | Pausing and killing through `ptrace`, because process 1 ignores signals from its own namespace | `harness/machines/src/nodes/adopted/tracer.rs` |
+//! | Partitions between nodes whose addresses and namespaces change | `harness/machines/src/backend/agent_links/changing.rs` |
+//! | Verifying them where a network policy blocks the probes | `harness/machines/src/backend/agent_links/{connections,changing/policy}.rs` |
+//! | Starting a sidecar again, and its security settings | `sidecar.rs`, and `security.rs` in `engine/` and `pods/` |
+//! | Connecting clients to a node, directly or through its agent | `router.rs`, `targets/src/io/route.rs` |
+//! | Recording images, commands, volumes and settings | `{inventory,usual_clients}.rs`, `harness/src/engine/run/inventory.rs` |
+//! | The fault that a title names, and the advice for the deployment's owner | `results/src/account/explanation/{blame,deployment}.rs` |
+//! | Finding the project of a stored case, and a finding's steps without Stormglass | `harness/src/drivers/suite/home.rs`, `harness/src/drivers/hunt/plain_steps/` |
+//! | Consent, and the limits on faults where containers have other users | `harness/src/engine/plan/{consent,faults/containers}.rs`, `harness/src/faults/runner/turns.rs` |
 
 mod compose;
 mod engine;

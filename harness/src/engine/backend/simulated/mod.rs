@@ -3,6 +3,9 @@
 //! The load, the clients and the nemesis are those of real runs. They run on a runtime whose clock is paused and
 //! jumps to the next timer. A seed repeats a run exactly only while that code has no other source of order: its
 //! `select!`s must be `biased`, and it must not iterate over a `HashMap` or have two tasks wait on one `watch`.
+//!
+//! Virtual time must always advance, so no loop of the load, the fault runner or the simulator sleeps for zero
+//! time. `explore` runs one seed in 100 twice, to check that it repeats.
 
 mod journal;
 mod node;

@@ -12,6 +12,9 @@
 //! | `timers` | the timers of the servers, which give moves their lengths |
 //! | `usual` | the delays of all messages, fsyncs and requests |
 //! | `traffic` | the earlier messages that a move can repeat |
+//!
+//! The simulator and the router carry out the moves. Drawn moves and the same moves in a schedule give the same
+//! run, which is how a case shrinks.
 
 mod patterns;
 mod policy;
