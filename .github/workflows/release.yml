@@ -1,6 +1,6 @@
 # A tag such as v0.2.0 builds the tarball, the Debian package, the wheel, the npm packages and the image for x86-64 and
 # arm64, tests them, and attaches them to a release. The image also goes to GitHub's registry; nothing goes to PyPI or npm.
-# Started by hand, the workflow publishes nothing.
+# Nothing is published unless ci/test and ci/gate pass. Started by hand, the workflow publishes nothing.
 name: release
 
 on:
@@ -12,6 +12,31 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  gate:
+    runs-on: ubuntu-24.04
+    # The tests use Debian's packages, and their namespaces need a privileged container.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    timeout-minutes: 180
+    env:
+      CARGO_INCREMENTAL: 0
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # The stage `compatibility` reads the commits of the releases.
+          fetch-depth: 0
+      # The checkout belongs to another user than the container's.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # ci/servers installs most server versions and the engines with it.
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - run: ci/gate
+
   package:
     strategy:
       matrix:
@@ -97,7 +122,7 @@ jobs:
           path: dist/stormglass-*-image.tar.gz
 
   publish:
-    needs: [install, libraries, image]
+    needs: [test, gate, install, libraries, image]
     if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     permissions:

@@ -3,6 +3,7 @@
 import os
 import re
 import shlex
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -32,6 +33,15 @@ program = "echo building"
 [stages]
 names = { about = "names it", needs = ["works", "program"], run = ['echo "$PROGRAM"'] }
 starts = { about = "starts it", needs = ["program"], run = ['"$PROGRAM"'] }
+"""
+GATE = """
+gate = { stages = ["first", "second"], program = "echo packaging" }
+needs = { program = "false" }
+
+[stages]
+first = { about = "skips", needs = ["program"], run = ["echo began; echo skipped: no disk", "seq -f '%g skipped' 0 10 10"] }
+second = { about = "varies", needs = ["program"], run = ['eval "$SECOND"'] }
+rate = { about = "is not in the gate", run = ["false"] }
 """
 
 
@@ -134,6 +144,63 @@ class Runner(unittest.TestCase):
             self.assertFalse(is_running(pid))
 
 
+class Gate(unittest.TestCase):
+    def setUp(self):
+        self.clone = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (self.clone / "ci").mkdir()
+        for script in ("gate", "nightly"):
+            shutil.copy(CI / script, self.clone / "ci")
+        (self.clone / "ci/stages.toml").write_text(GATE)
+        (self.clone / ".gitignore").write_text("target\n")
+        self.git("init")
+        self.git("add", ".")
+        self.git("commit", "-m", "first")
+
+    def git(self, *arguments):
+        author = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
+        subprocess.run(["git", *author, *arguments], cwd=self.clone, check=True, capture_output=True)
+
+    def finish(self, code, *arguments, second="true"):
+        environment = os.environ | {"CARGO_TARGET_DIR": "target", "SECOND": second}
+        command = [self.clone / "ci/gate", *arguments]
+        ended = subprocess.run(
+            command, env=environment, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False
+        )
+        self.assertEqual(ended.returncode, code, ended)
+        return ended.stdout + ended.stderr
+
+    def test_it_runs_its_stages_with_one_build_of_its_own_program(self):
+        output = self.finish(0)
+        self.assertEqual(results(output), [("first", "passed"), ("second", "passed")])
+        self.assertEqual(output.splitlines().count("packaging"), 1)
+
+    def test_it_resumes_only_on_the_same_commit_and_still_lists_the_skips(self):
+        self.finish(128 + signal.SIGTERM, second="kill $PPID; sleep 600")
+        output = self.finish(0)
+        self.assertNotIn("began", output.splitlines())
+        self.assertIn("Skipped:\n  first: skipped: no disk\n  first: 10 skipped\nThe stages", output)
+        self.git("commit", "--allow-empty", "-m", "second")
+        self.assertIn("began", self.finish(0).splitlines())
+
+    def test_a_stage_that_passes_only_when_repeated_fails_it(self):
+        self.finish(1, second="false")
+        for _ in range(2):
+            self.assertEqual(results(self.finish(1))[1], ("second", "passed only when repeated"))
+
+    def test_no_stage_passes_on_changed_files(self):
+        self.assertEqual(results(self.finish(1, second="touch edit"))[1], ("second", "files changed"))
+        self.assertIn("the gate judges a commit", self.finish(2))
+
+    def test_it_takes_no_other_binary(self):
+        self.assertIn("not allowed with", self.finish(2, "--program", "/bin/true"))
+
+    def test_a_release_requires_it(self):
+        workflow = (CI.parent / ".github/workflows/release.yml").read_text()
+        self.assertIn("- run: ci/gate\n", workflow)
+        self.assertRegex(workflow, r"publish:\n +needs: \[test, gate,")
+        subprocess.run([CI / "gate", "--list"], check=True, capture_output=True, timeout=LIMIT_SECONDS)
+
+
 class RealStages(unittest.TestCase):
     stages = tomllib.loads((CI / "stages.toml").read_text())["stages"]
 
@@ -163,9 +230,10 @@ class RealStages(unittest.TestCase):
     def test_the_stages_of_a_test_binary_together_run_all_its_tests(self):
         selections = {}
         for command in (command for stage in self.stages.values() for command in stage["run"]):
-            # These repeat some tests on another engine.
-            if command.startswith("STORMGLASS_ENGINE="):
+            # These repeat some tests with another engine or binary.
+            if command.startswith(("STORMGLASS_ENGINE=", "STORMGLASS_REFERENCE=")):
                 continue
+            command = command.replace("--workspace", "--release -p harness")
             binary, _, arguments = command.partition(" -- ")
             if "cargo test" in binary and (words := set(shlex.split(arguments)) - {"--ignored"}):
                 skipped = {word.removeprefix("--skip=") for word in words if word.startswith("--skip=")}
@@ -181,7 +249,7 @@ class RealStages(unittest.TestCase):
 
     def test_every_filter_still_names_tests(self):
         for command in (command for stage in self.stages.values() for command in stage["run"]):
-            if found := re.search(r"-p (\w+) --test (\w+) -- (.*)", command):
+            if found := re.search(r"-p (\w+) --test (\w+) -- (.*)", command.replace("--workspace", "-p harness")):
                 files = CI.parent.glob(f"{found[1]}/tests/{found[2]}/**/*.rs")
                 sources = "".join(file.read_text() for file in files)
                 for word in set(found[3].replace("--skip=", "").split()) - {"--ignored", "--include-ignored"}:
