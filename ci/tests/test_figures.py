@@ -1,4 +1,4 @@
-"""Tests how the guards of the figures judge, and that the README has the figures that they guard."""
+"""Tests how the guards of the figures judge, and that the pages have the figures that they guard."""
 
 import contextlib
 import fnmatch
@@ -181,7 +181,7 @@ class Speed(Judging):
 
 
 class RealGuards(unittest.TestCase):
-    def test_the_readme_has_the_figures_of_the_guards(self):
+    def test_the_pages_have_the_figures_of_the_guards(self):
         def share(mode):
             parts = [it for it in GUARDS.values() if it.get("mode", it["kind"]) == mode]
             found = sum(it["measured"] for it in parts)
@@ -189,19 +189,23 @@ class RealGuards(unittest.TestCase):
             return f"all {total}" if found == total else f"{found} of {total}"
 
         correct = GUARDS["correct-systems"]
-        readme = " ".join((CI.parent / "README.md").read_text().split())
-        for figure in (
+        headlines = [
             f"{correct['total']} runs",
             *(f"{NUMBERS[count]} `{verdict}`" for verdict, count in correct["measured"].items()),
             f"{share('unseen')} unseen mistakes",
+        ]
+        others = [
             f"{share('simulated')} seeded bugs",
             share("local"),
             f"{share('known')} known failures",
             f"{sum(it['total'] for it in GUARDS.values() if 'real' in it)} known failures of real systems",
             f"{GUARDS['simulation-speed']['measured']:,} seeds a minute",
-        ):
-            found = re.search(rf"(?<![\w,])(?<!\d to ){re.escape(figure)}(?!\d)", readme)
-            self.assertTrue(found, f"README.md lacks `{figure}`; change it and ci/figures.toml together")
+        ]
+        for page, expected in {"README.md": headlines, "docs/about/measurements.md": headlines + others}.items():
+            text = " ".join((CI.parent / page).read_text().split())
+            for figure in expected:
+                found = re.search(rf"(?<![\w,])(?<!\d to ){re.escape(figure)}(?!\d)", text)
+                self.assertTrue(found, f"{page} lacks `{figure}`; change it and ci/figures.toml together")
 
     def test_the_floors_of_hunts_stay_close_to_their_figures(self):
         for name, guard in GUARDS.items():
