@@ -6,6 +6,9 @@ use std::time::Duration;
 
 #[test]
 fn health_follows_a_pause() {
+    if stormglass_test::should_skip() {
+        return;
+    }
     let storm = stormglass_test::Storm::start("redis");
     let redis = storm.address();
     storm.eventually(Duration::from_secs(10), || health::is_up(&redis));

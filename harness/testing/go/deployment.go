@@ -18,6 +18,7 @@ const (
 type Deployment struct {
 	Nodes []string
 
+	isSkipped bool
 	link      *link
 	turns     turns
 	stopOnce  sync.Once
@@ -30,6 +31,7 @@ func Start(t testing.TB, target string, options ...Option) *Storm {
 	t.Helper()
 	deployment, err := Deploy(target, options...)
 	must(t, err)
+	deployment.skipIfUnsupported(t)
 	t.Cleanup(deployment.link.close)
 	return begin(t, deployment, stopAtEnd)
 }
@@ -39,6 +41,7 @@ func Share(t testing.TB, target string, options ...Option) *Deployment {
 	t.Helper()
 	deployment, err := Deploy(target, options...)
 	must(t, err)
+	deployment.skipIfUnsupported(t)
 	t.Cleanup(func() {
 		t.Helper()
 		if err := deployment.Stop(); err != nil {
@@ -49,7 +52,11 @@ func Share(t testing.TB, target string, options ...Option) *Deployment {
 }
 
 // Deploy deploys a target outside a test, as in TestMain. End it with [Deployment.Run] or [Deployment.Stop].
+// Where fault tests are skipped, it starts nothing, and [Deployment.Begin] skips each test.
 func Deploy(target string, options ...Option) (*Deployment, error) {
+	if !isSupported() {
+		return skippedDeployment()
+	}
 	// `go test` discards a cached result when a file changes that the test has looked at.
 	_, _ = os.Stat(target)
 	link, err := openLink(arguments(target, options))
@@ -78,6 +85,7 @@ func runners() []int {
 // Begin waits until no other test uses the deployment, and gives it to t, healed. Call t.Parallel before it.
 func (d *Deployment) Begin(t testing.TB) *Storm {
 	t.Helper()
+	d.skipIfUnsupported(t)
 	must(t, d.turns.take(t.Name()))
 	t.Cleanup(d.turns.release)
 	return begin(t, d, keepRunning)
@@ -86,6 +94,9 @@ func (d *Deployment) Begin(t testing.TB) *Storm {
 // Endpoint is [Storm.Endpoint] for set-up outside a test.
 func (d *Deployment) Endpoint(name ...string) (Endpoint, error) {
 	var endpoint Endpoint
+	if d.isSkipped {
+		return endpoint, ErrSkipped
+	}
 	if len(name) > 1 {
 		return endpoint, fmt.Errorf("expected at most one name, got %q", name)
 	}
@@ -109,6 +120,9 @@ func (d *Deployment) Run(m *testing.M) int {
 
 // Stop ends the run. It returns the failures that no test has reported, such as a violation in the workload.
 func (d *Deployment) Stop() error {
+	if d.isSkipped {
+		return nil
+	}
 	d.stopOnce.Do(func() {
 		defer d.link.close()
 		var result outcome

@@ -11,4 +11,5 @@
 //
 // [Start] gives a test its own servers. Subtests share those of [Share], and a package those of [Deploy].
 // The program is $STORMGLASS, or else `stormglass` in PATH.
+// On other systems than Linux, these tests are skipped, or fail if $CI is set.
 package stormglass

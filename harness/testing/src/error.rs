@@ -10,7 +10,7 @@ use std::process::ExitStatus;
 #[non_exhaustive]
 pub enum Error {
     /// The program did not start.
-    #[error("cannot start {0:?}: {1}; install Stormglass, or set STORMGLASS to its path")]
+    #[error("cannot start {0:?}: {1}; {remedy}", remedy = crate::platform::remedy())]
     Start(PathBuf, #[source] io::Error),
     /// The input was bad, the harness failed or the run was interrupted. Has the program's standard error.
     #[error("stormglass gave no verdict ({0}):\n{1}")]

@@ -10,6 +10,7 @@
 //! ```
 //!
 //! [`Options`] changes the deployment, and [`Shared`] gives one deployment to several tests.
+//! [`should_skip`] lets a test return early on macOS and Windows.
 //! [`Run`] leaves the clients and the faults to Stormglass, and returns an [`Outcome`].
 //!
 //! ```no_run
@@ -30,6 +31,7 @@ mod fault;
 mod link;
 mod options;
 mod outcome;
+mod platform;
 mod run;
 mod running_test;
 mod shared;
@@ -41,6 +43,7 @@ pub use error::Error;
 pub use fault::{Fault, FaultGuard};
 pub use options::Options;
 pub use outcome::Outcome;
+pub use platform::should_skip;
 pub use run::Run;
 pub use shared::Shared;
 pub use storm::Storm;

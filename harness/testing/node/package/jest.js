@@ -4,6 +4,7 @@
 const { afterAll, afterEach, beforeAll, beforeEach, expect, test } = require("@jest/globals");
 const { Deployments } = require("./lib/deployment.js");
 const { CallSite, StormglassError, annotate, section } = require("./lib/failure.js");
+const { announceSkip, whySkipped } = require("./lib/program.js");
 const { createStorm } = require("./lib/storm.js");
 const { UNLIMITED_MS, within } = require("./lib/waiting.js");
 
@@ -53,11 +54,24 @@ function declareLast(declare, hook) {
   });
 }
 
+/** @param {any} item A test or a block. */
+function skip(item) {
+  item.mode = "skip";
+  item.children?.forEach(skip);
+}
+
+/** Skips the tests and hooks of the file or block, once it has declared them. */
+function skipBlock() {
+  announceSkip();
+  Promise.resolve(circus().currentDescribeBlock).then(skip);
+}
+
 /** @type {(target: string | URL, options?: import("./lib/types.js").SuiteOptions) => object} */
 function useStormglass(target, options = {}) {
   const adviceOnConcurrency = "concurrent tests need `stormTest(target).concurrent`";
   const deployments = new Deployments(target, options, { isWorkerProcess, adviceOnConcurrency });
   const file = expect.getState().testPath;
+  if (whySkipped()) skipBlock();
   if (options.shared) {
     beforeAll(() => deployments.startShared(file), UNLIMITED_MS);
     declareLast(afterAll, () => deployments.stopShared());
@@ -99,6 +113,10 @@ function stormTest(target, options = {}) {
     };
     declare(name, run, UNLIMITED_MS);
     const declared = circus().currentDescribeBlock.children.at(-1);
+    if (whySkipped()) {
+      announceSkip();
+      skip(declared);
+    }
   };
   return Object.assign(wrap(test), { concurrent: wrap(test.concurrent), only: wrap(test.only), skip: wrap(test.skip) });
 }

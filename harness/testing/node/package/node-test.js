@@ -6,7 +6,11 @@ const { after, before, beforeEach } = require("node:test");
 const { promisify } = require("node:util");
 const { Deployments } = require("./lib/deployment.js");
 const { StormglassError, annotate, section } = require("./lib/failure.js");
+const { whySkipped } = require("./lib/program.js");
 const { createStorm } = require("./lib/storm.js");
+
+// It must see the tests from their declaration on.
+const skips = whySkipped() ? require("./lib/node-test-skips.js") : undefined;
 
 const HOOK = { timeout: Infinity };
 const RUNNER = {
@@ -138,6 +142,11 @@ async function stormglass(t, target, options = {}) {
     throw new StormglassError('the first argument must be the context of a test, as in stormglass(t, "redis")');
   }
   if (options.shared) throw new StormglassError("`shared` needs `useStormglass`, outside the tests");
+  const reason = whySkipped();
+  if (reason) {
+    skips?.skipTest(t, reason);
+    throw new StormglassError(reason);
+  }
   const test = await begin(new Deployments(target, options, RUNNER), t);
   // A test that has timed out during the start must not go on to inject faults.
   t.signal.throwIfAborted();
@@ -147,6 +156,8 @@ async function stormglass(t, target, options = {}) {
 /** @type {(target: string | URL, options?: import("./lib/types.js").SuiteOptions) => object} */
 function useStormglass(target, options = {}) {
   const deployments = new Deployments(target, options, RUNNER);
+  const reason = whySkipped();
+  if (reason) skips?.skipBlock(reason);
   if (options.shared) {
     before((t) => deployments.startShared(fileOf(t)), HOOK);
     // This comes after the hooks that the block declares below, since those may need the servers.

@@ -4,6 +4,7 @@ import { isMainThread } from "node:worker_threads";
 import { beforeAll, beforeEach, expect, test } from "vitest";
 import { Deployments } from "./lib/deployment.js";
 import { annotate } from "./lib/failure.js";
+import { announceSkip, whySkipped } from "./lib/program.js";
 import { createStorm } from "./lib/storm.js";
 import { UNLIMITED_MS } from "./lib/waiting.js";
 
@@ -13,6 +14,29 @@ const ADVICE = "concurrent tests need `stormTest(target)` without `shared`";
 
 /** @typedef {import("./lib/types.js").SuiteOptions} SuiteOptions */
 
+/** Vitest 4.1 has moved this function. A literal name would be resolved also where the old module is gone. */
+async function importGetCurrentSuite(oldModule = "vitest/suite") {
+  const { TestRunner } = await import("vitest");
+  const { getCurrentSuite } = TestRunner ?? (await import(oldModule));
+  return getCurrentSuite;
+}
+
+const getCurrentSuite = whySkipped() ? await importGetCurrentSuite() : undefined;
+
+/** Skips the tests of the file or block before they begin, so that its `beforeAll` hooks do not run either. */
+function skipBlock() {
+  /** @type {any[]} */
+  const tasks = getCurrentSuite().tasks;
+  const skip = (/** @type {any} */ task) => {
+    const declared = task.type === "collector" ? task.suite : task;
+    declared.mode = "skip";
+    return task;
+  };
+  tasks.forEach(skip);
+  // The block can declare more tests at any time, also after an `await`.
+  tasks.push = (...added) => Array.prototype.push.apply(tasks, added.map(skip));
+}
+
 /**
  * @param {string | URL} target
  * @param {SuiteOptions} options
@@ -20,7 +44,9 @@ const ADVICE = "concurrent tests need `stormTest(target)` without `shared`";
  */
 function declare(target, options, adviceOnConcurrency) {
   const deployments = new Deployments(target, options, { isWorkerProcess: isMainThread, adviceOnConcurrency });
-  if (options.shared) {
+  if (whySkipped()) {
+    announceSkip();
+  } else if (options.shared) {
     beforeAll(async () => {
       await deployments.startShared(expect.getState().testPath);
       // Vitest calls this after the `afterAll` hooks, whichever order is configured for those.
@@ -77,6 +103,7 @@ function begin(deployments, { task, onTestFinished }) {
 /** @type {(target: string | URL, options?: SuiteOptions) => object} */
 export function useStormglass(target, options = {}) {
   const deployments = declare(target, options, ADVICE);
+  if (whySkipped()) skipBlock();
   /** @type {(context: any) => Promise<void>} */
   const beginTest = async ({ task, onTestFinished }) => {
     await begin(deployments, { task, onTestFinished });
@@ -94,7 +121,9 @@ export function stormTest(target, options = {}) {
   beforeEach(request, UNLIMITED_MS);
 
   /** @type {(context: any, use: Function) => Promise<void>} */
-  const storm = async ({ task, onTestFinished }, use) => {
+  const storm = async ({ task, onTestFinished, skip }, use) => {
+    const reason = whySkipped();
+    if (reason) skip(reason);
     const span = await begin(deployments, { task, onTestFinished });
     await use(createStorm(() => span));
   };

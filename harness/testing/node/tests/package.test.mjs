@@ -80,6 +80,24 @@ test("TypeScript finds the declarations from ESM and CommonJS", async (t) => {
     });`;
   project.write("a.mts", source("vitest"));
   project.write("b.cts", source("jest"));
-  const flags = ["--noEmit", "--strict", "--skipLibCheck", "--module", "node16", "--types", "node"];
-  await run(project, bin("tsc"), ...flags, "a.mts", "b.cts");
+  project.write(
+    "c.mts",
+    `import { Client, job } from "stormglass";
+    import { serve, type Io, type Request } from "stormglass/simulation";
+    class Own extends Client {
+      async connect() { const port: number = await job(1, () => this.port); }
+      isDefinite(error: Error) { return error.name === "Refused"; }
+    }
+    serve(class {
+      constructor(private io: Io) {}
+      request({ id }: Request) {
+        // @ts-expect-error
+        this.io.fail(id);
+      }
+    });`,
+  );
+  const flags = ["--noEmit", "--strict", "--skipLibCheck", "--target", "es2022", "--types", "node"];
+  await run(project, bin("tsc"), ...flags, "--module", "node16", "a.mts", "b.cts", "c.mts");
+  // This setting, which many projects with Jest have, ignores `exports`.
+  await run(project, bin("tsc"), ...flags, "--module", "commonjs", "b.cts", "c.mts");
 });

@@ -17,6 +17,7 @@
 | `judging` | merges pytest's result of a test with that of Stormglass |
 | `deployment` | the start, the tests and the stop of one system |
 | `link` | the process `stormglass drive` and its pipes |
+| `program` | finds the program, or says why this machine has none |
 
 The package is not called `stormglass`, because projects have copies of the client helper under that name.
 """

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import importlib.metadata
 import itertools
 import json
 import os
@@ -16,6 +15,8 @@ from collections.abc import Sequence
 from concurrent import futures
 from pathlib import Path
 from typing import Any
+
+from .program import installed_program
 
 # pytest leaves out the frames of such a module, so an error points at the user's line.
 __tracebackhide__ = True
@@ -39,21 +40,11 @@ def find_program() -> str:
         found = shutil.which(named)
         problem = f"STORMGLASS is `{named}`, which is not an executable file; correct or unset the variable"
     else:
-        found = _packaged_program() or shutil.which("stormglass")
+        found = installed_program()
         problem = "cannot find the program `stormglass`; install its wheel, add it to PATH, or set STORMGLASS"
     if not found:
         raise StormglassError(problem)
     return os.path.abspath(found)
-
-
-def _packaged_program() -> str | None:
-    """Needs no PATH, because editors often run pytest without activating its environment."""
-    site = Path(__file__).parent.parent
-    # `pip install --target` puts it here, and records another path.
-    candidates = [str(site / "bin/stormglass")]
-    for package in importlib.metadata.distributions(name="stormglass", path=[str(site)]):
-        candidates += [str(file.locate()) for file in package.files or [] if file.name == "stormglass"]
-    return next(filter(shutil.which, candidates), None)
 
 
 class Request:

@@ -12,6 +12,7 @@ from .deployment import Deployment
 from .judging import Judging, RunningTest
 from .link import StormglassError
 from .marker import KEYWORDS, SCOPES, Marker, read_marker
+from .program import why_unsupported
 from .storm import Storm
 
 __tracebackhide__ = True
@@ -31,6 +32,8 @@ class Deployments:
         self._running: dict[tuple[object, Marker], Deployment] = {}
 
     def get(self, test: pytest.Item, marker: Marker) -> Deployment:
+        if reason := why_unsupported():
+            raise StormglassError(f"{reason} (not skipped, because CI is set)")
         owner = _owner(test, marker.scope)
         key = (owner, marker)
         if key not in self._running:
@@ -45,6 +48,10 @@ class Deployments:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any, None]:
         self.current_test = item
+        reason = why_unsupported() if _is_fault_test(item) else None
+        if reason and not os.environ.get("CI"):
+            # Unlike a skip in a fixture, the marker keeps the user's wider fixtures from starting.
+            item.add_marker(pytest.mark.skip(reason=reason))
         yield
 
     def pytest_keyboard_interrupt(self) -> None:
@@ -85,6 +92,11 @@ def pytest_configure(config: pytest.Config) -> None:
     )
     for kind in (Deployments, Judging):
         config.pluginmanager.register(kind(), f"stormglass-{kind.__name__}")
+
+
+def _is_fault_test(test: pytest.Item) -> bool:
+    is_marked = test.get_closest_marker("stormglass") is not None
+    return is_marked or any(name in getattr(test, "fixturenames", ()) for name in SHARED_FIXTURES)
 
 
 def _begin(request: pytest.FixtureRequest) -> Storm:
@@ -128,9 +140,7 @@ def _plainly(make: Callable[[pytest.FixtureRequest], Storm], request: pytest.Fix
 @pytest.fixture(autouse=True)
 def _stormglass(request: pytest.FixtureRequest) -> Iterator[Storm | None]:
     """Also judges a test that reaches the servers only through a fixture of a wider scope."""
-    is_marked = request.node.get_closest_marker("stormglass") is not None
-    shares = any(name in request.fixturenames for name in SHARED_FIXTURES)
-    yield _plainly(_begin, request) if is_marked or shares else None
+    yield _plainly(_begin, request) if _is_fault_test(request.node) else None
     # With --setup-only, no report has ended the test.
     _plugin(request, Judging).running = None
 
