@@ -43,7 +43,10 @@ done
 cd ../npm
 for imitation in platform=darwin platform=win32 "arch=$cpu"; do
     echo "Object.defineProperty(process, '${imitation%=*}', { value: '${imitation#*=}' })" >"$imitation.cjs"
-    NODE_OPTIONS="-r $PWD/$imitation.cjs" npm ci --prefer-offline --no-audit --no-fund
+    # An imitated Windows cannot open files. A dry run still checks each package's platform.
+    is_dry=false
+    if [ "$imitation" = platform=win32 ]; then is_dry=true; fi
+    NODE_OPTIONS="-r $PWD/$imitation.cjs" npm ci --dry-run=$is_dry --prefer-offline --no-audit --no-fund
     # `npm test` puts the launcher into PATH.
     skips 'skipped 1' env "PATH=$PWD/node_modules/.bin:$PATH" node -r "./$imitation.cjs" cart.test.mjs
 done

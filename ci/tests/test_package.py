@@ -170,7 +170,7 @@ class RustModules(unittest.TestCase):
         namespaces = ["unshare", "--map-root-user", "--mount", "--net"]
         if subprocess.run([*namespaces, "true"], check=False).returncode != 0:
             self.skipTest("needs user namespaces")
-        link = re.search(r'link-arg-bins=(.*)"', (ROOT / "harness/build.rs").read_text())[1]
+        link = re.search(r'link-arg-bins=(-Wl,--wrap.*)"', (ROOT / "harness/build.rs").read_text())[1]
         module = (ROOT / "harness/src/name_service.rs").read_text()
         self.compile(module, LOOKUPS, "-Ctarget-feature=+crt-static", f"-Clink-arg={link}")
         files = {
