@@ -10,6 +10,7 @@ import {banner, card, commandBox, knownEntries, linkButton} from "./widgets.js";
 /** @typedef {{runs: number, faults: number, operations: number, failed: number}} Cell */
 /**
  * @typedef {{title: string, exit_code: number, command: string, seed: string, effort: string, speed: ?string, coverage: string[], remarks: string[], doubt: ?string, findings: Finding[],
+ *   damage: string[],
  *   workloads: string[], varieties: string[], cells: Record<string, Record<string, Cell>>, gaps: [string, string[]][]}} Hunt
  */
 
@@ -81,7 +82,7 @@ function showHunt() {
     el("main", {},
       banner(data.exit_code === 0 ? "valid" : data.exit_code === 1 ? "invalid" : "unknown",
         {context: [data.command, "seed " + data.seed, "exit code " + data.exit_code], title: data.title},
-        [data.effort + ".", data.speed && `Measured: ${data.speed}.`, ...data.coverage, ...data.remarks, data.doubt].map(text => text && el("p", {}, text))),
+        [...data.damage, data.effort + ".", data.speed && `Measured: ${data.speed}.`, ...data.coverage, ...data.remarks, data.doubt].map(text => text && el("p", {}, text))),
       sections));
   document.documentElement.dataset.ready = String(data.findings.length);
 }

@@ -17,7 +17,7 @@ import {filesSection} from "./sections/files.js";
 import {navigationBar} from "./sections/navigation.js";
 import {rerunSection} from "./sections/rerun.js";
 import {storySection} from "./sections/story.js";
-import {topSection, warningsSection} from "./sections/top.js";
+import {damageSection, topSection, warningsSection} from "./sections/top.js";
 import {timelineSection} from "./timeline/timeline.js";
 import {viewOf} from "./view.js";
 import {violationsSection} from "./violations.js";
@@ -44,7 +44,7 @@ async function main() {
     errorsSection(data),
     filesSection(data),
   ].filter(part => part !== null);
-  document.getElementById("report")?.replaceChildren(navigationBar(data, sections), el("main", {}, sections));
+  document.getElementById("report")?.replaceChildren(navigationBar(data, sections), el("main", {}, damageSection(data), sections));
   fitTables();
   followLinks();
   // For the console of a curious reader.

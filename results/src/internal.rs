@@ -3,6 +3,7 @@
 pub use crate::account::explanation::account::Account;
 pub use crate::account::explanation::titles::is_built_in_anomaly;
 pub use crate::account::promise::{DEFAULT_LEVEL, line as promise};
+pub use crate::account::room::damage_lines;
 pub use crate::account::scenarios::scenario_reach;
 pub use crate::collections::hunt::{
     Cell, ClassAttempts, CutOffRun, Finding, HUNT, Hunt, Measured, Point, WarnedRun,
@@ -53,6 +54,7 @@ pub use crate::record::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
 pub use crate::record::nemesis::network_call::{CaughtCall, NETWORK_CALL};
 pub use crate::record::old_data::OldDataEvent;
 pub use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
+pub use crate::record::room::RoomEvent;
 pub use crate::record::scenarios::{scenario_cases, scenario_coverage, script_name};
 pub use crate::record::server_events::ReachEvent;
 pub use crate::record::server_reports::{FailedAssertion, ServerReports};
@@ -66,6 +68,7 @@ pub use crate::record::user_tests::{NO_WORKLOAD, TestEvent, TestFailure};
 pub use crate::text::colors::without_colors;
 pub use crate::text::stable::stable;
 pub use crate::text::stack_trace::{has_trace, last_with_traces};
+pub use crate::text::words::size;
 pub use crate::text::words::{cause_line, moment, plain_count, rough_time};
 
 /// A run's figures and history in Maelstrom's formats.

@@ -106,6 +106,7 @@ fn print_outcome(
     job_summary.append(|| summary.markdown());
     if args.quiet && !args.json {
         let line = if results.headline.is_some() { summary.line() } else { results.reason.clone() };
+        let line = [results::internal::damage_lines(results), vec![line]].concat().join(" ");
         output::out(format_args!("{}: {}", results.outcome(), visible(&line)));
     } else {
         print_results(results, overview, report.as_deref(), Some(&display_path(dir.path())), args.json);

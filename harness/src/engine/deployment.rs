@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use machines::backend::attached::{
-    AttachError, Containers, CopySettings, Data, LeftOut, Needs, Options, Pods, Project, Source,
+    Allowance, AttachError, Containers, CopySettings, Data, LeftOut, Needs, Options, Pods, Project, Source,
 };
 use machines::backend::kubectl::ClusterChoice;
 use targets::adapter::Adapter;
@@ -109,9 +109,11 @@ impl Deployed {
                     args.target
                 ));
             }
-            if !flags.service.is_empty() || !flags.allow.is_empty() || flags.dry_run {
+            let needs_containers = |it: &Allowance| *it != Allowance::Overfill || args.endpoint.is_empty();
+            if !flags.service.is_empty() || flags.allow.iter().any(needs_containers) || flags.dry_run {
                 return bad(
-                    "--service, --allow and --dry-run apply only with --compose, --containers or --pods",
+                    "--service, --allow and --dry-run apply only with --compose, --containers or --pods; \
+                     --allow overfill also applies with --endpoint",
                 );
             }
             if !flags.without.is_empty() {

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::initial::Initial;
+use machines::backend::attached::Allowance;
 use machines::nodes::kept::Keeping;
 use results::internal::{Limit, LogRules, TimeoutScope};
 use targets::TargetOptions;
@@ -139,6 +140,8 @@ pub(crate) struct Plan {
     pub(crate) fault_timing: faults::FaultTiming,
     /// Whether a fault waits until no other is active and every member is ready.
     pub(crate) takes_turns: bool,
+    /// Whether the run may push existing servers over their limits.
+    pub(crate) may_overfill: bool,
     /// The number of clients that are partitioned along with their home nodes.
     pub(crate) partitioned_clients: u32,
     sequences: faults::Sequences,
@@ -355,6 +358,7 @@ impl Plan {
             home: super::inputs::Home::of(args),
             faults_arg: args.faults.clone(),
             fault_timing: fault_plan.timing,
+            may_overfill: args.containers.allow.contains(&Allowance::Overfill),
             takes_turns: capabilities.is_shared()
                 && capabilities.is_attached()
                 && args.max_faults.is_none_or(|most| most == 1),

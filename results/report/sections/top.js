@@ -145,6 +145,13 @@ export function topSection(data) {
 }
 
 /** @param {Run} data */
+export function damageSection(data) {
+  /** @type {string[]} */
+  const damage = data.overview.damage;
+  return damage.length ? card("damage", "Damage", "It affects the other users of the servers", damage.map(text => notice("invalid", withCode(text)))) : null;
+}
+
+/** @param {Run} data */
 export function warningsSection(data) {
   /** @type {string[]} */
   const warnings = data.overview.warnings;

@@ -7,6 +7,7 @@
 //! | `contrast` | what was expected against what was seen |
 //! | `cause` | the messages that led to a violation |
 //! | `promise` | what was checked, and under which conditions |
+//! | `room` | what the run did to the memory or storage of a user's servers |
 //! | `log_errors` | the error that a server's log repeats |
 //! | `suite_run`, `frequency` | a run in a few fields, and how often a command showed a violation |
 //! | `maelstrom` | the figures and the history in Maelstrom's terms |
@@ -27,6 +28,7 @@ pub(crate) mod log_step;
 pub(crate) mod maelstrom;
 pub mod overview;
 pub(crate) mod promise;
+pub(crate) mod room;
 pub(crate) mod scenarios;
 pub(crate) mod suite_run;
 pub(crate) mod wording;

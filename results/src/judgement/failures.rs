@@ -53,7 +53,8 @@ impl Judgement {
         let explains_unknown = |it: &Failure| {
             !it.kind.is_violation() && !matches!(it.kind, FailureKind::LogError | FailureKind::NotJudged)
         };
-        let is_cut_short = results.stopped_at_proof() || gaps.contains(&Gap::Interrupted);
+        let is_cut_short =
+            results.stopped_at_proof() || gaps.contains(&Gap::Interrupted) || gaps.contains(&Gap::NoRoom);
         if is_cut_short || failures.iter().any(explains_unknown) {
             failures.retain(|it| it.kind != FailureKind::NotJudged);
         } else if failures.iter().all(|it| it.kind != FailureKind::NotJudged) {

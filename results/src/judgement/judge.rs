@@ -12,6 +12,7 @@ use super::low_service::LowService;
 use super::outside_events::OutsideEvent;
 use super::rules::coverage::{self, Requirements};
 use super::rules::progress::Service;
+use super::rules::room::{self, Room};
 use super::rules::{
     assertions, availability, broken_rules, corrupt_answers, crashes, early_end, fault_effect, final_reads,
     incomplete, interference, invariants, late_data, limits, log_errors, old_data, recovery, replicas,
@@ -65,6 +66,8 @@ pub fn judge(record: Record<'_>, mut checked: CheckerResults) -> RunResults {
     add_violations(&record, &plan, &mut checked);
     withdraw_unproven(&record, &mut checked);
     let mut doubts = Vec::from_iter(crashes::check(&exits, log, record.reports).map(entry(crashes::NAME)));
+    let room = Room::of(history, log, &plan);
+    doubts.extend(room.check().map(entry(room::NAME)));
     if record.is_run {
         doubts.extend(untested(&record, &plan, &mut coverage));
     }
@@ -92,7 +95,7 @@ pub fn judge(record: Record<'_>, mut checked: CheckerResults) -> RunResults {
         stats: Stats::of(history),
         seed: record.seed,
         plan: record.plan,
-        ..RunResults::new(checked, coverage, recovery::recorded(log), &error)
+        ..RunResults::new(checked, coverage, room.excuse(recovery::recorded(log)), &error)
     };
     if let Some(LowService { title, sentence, .. }) = LowService::of(&results) {
         results.reason = format!("{title}. {sentence}");

@@ -108,4 +108,6 @@ pub enum Gap {
     Interrupted,
     /// The user's own tests drove the run, and it had no operations to check.
     NoWorkload,
+    /// A server with other users had too little memory or storage left.
+    NoRoom,
 }

@@ -68,7 +68,9 @@ impl Tested {
             has_verdict: results.exit_code <= exit_code::NOT_RECOVERED,
             is_conclusive: shows_defect || results.exit_code == exit_code::VALID,
             shows_defect,
-            is_decided: judgement.failures.is_empty() && !judgement.gaps.contains(&Gap::Undecided),
+            is_decided: judgement.failures.is_empty()
+                && !judgement.gaps.contains(&Gap::Undecided)
+                && !judgement.gaps.contains(&Gap::NoRoom),
             without_success: idle.map(|result| result.reason.clone()),
             successes: stats.all.ok.count,
             is_shuffled: log.attempts.iter().any(|it| it.class == SHUFFLE),

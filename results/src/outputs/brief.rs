@@ -5,6 +5,7 @@ use serde_json::{Value as Json, json};
 
 use crate::account::explanation::{Explanation, KeyOperation, Role};
 use crate::account::promise;
+use crate::account::room::damage_lines;
 use crate::record::run_results::{FORMAT, RunResults};
 use crate::text::words::clean;
 use crate::text::{visible, visible_command, wrap};
@@ -126,6 +127,7 @@ impl Explanation {
             command.map(|command| format!("Run again: {command}")),
         ];
         let blocks = [
+            damage_lines(results).iter().take(room.items).map(|it| prose("", it)).collect(),
             [prose("", &self.title), wrap("", &test)]
                 .into_iter()
                 .chain(promise::line(results).map(|it| prose("", &it)))

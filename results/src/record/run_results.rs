@@ -9,6 +9,7 @@ use crate::record::coverage::Coverage;
 use crate::record::early_end::EarlyEnd;
 use crate::record::headline::Headline;
 use crate::record::lanes::Clients;
+use crate::record::room::DAMAGE;
 use crate::record::start_failure::StartFailure;
 use crate::record::stats::Stats;
 use crate::record::stored_plan::StoredPlan;
@@ -100,8 +101,9 @@ impl RunResults {
     pub(crate) fn shown_checkers(&self) -> impl Iterator<Item = &(String, CheckerResult)> {
         let is_stopped = self.stopped_at_proof();
         self.checkers.0.iter().filter(move |(name, result)| {
-            // A log with errors is not shown as valid, although it keeps the verdict.
-            let is_remark = result.verdict == Verdict::Valid && result.details.contains_key(FAILURES);
+            // A log with errors and a damaged server are not shown as valid, although they keep the verdict.
+            let is_remark = result.verdict == Verdict::Valid
+                && [FAILURES, DAMAGE].iter().any(|key| result.details.contains_key(*key));
             !(is_remark
                 || is_stopped
                     && result.verdict == Verdict::Unknown

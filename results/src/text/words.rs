@@ -29,6 +29,14 @@ pub(crate) fn duration(ns: u64) -> String {
     }
 }
 
+/// Formats a number of bytes.
+pub fn size(bytes: u64) -> String {
+    match bytes >> 10 {
+        kib @ 0..1024 => format!("{kib} KiB"),
+        kib => format!("{:.1} MiB", kib as f64 / 1024.0),
+    }
+}
+
 /// Formats a long time, such as `4 min 10 s`.
 pub fn rough_time(seconds: u64) -> String {
     match seconds {

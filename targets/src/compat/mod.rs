@@ -10,6 +10,7 @@ pub(crate) mod client_error;
 mod etcd;
 pub(crate) mod functions;
 pub(crate) mod lock_service;
+pub(crate) mod memory;
 pub(crate) mod paths;
 pub(crate) mod protocol;
 pub(crate) mod released_trait;

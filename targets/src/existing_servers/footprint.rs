@@ -5,6 +5,7 @@
 //! live, because an expired key would look like a lost write. Instead, a [`Record`] lists each key before
 //! its first write: always in a local journal, and on the servers whenever they accept it.
 
+pub(crate) mod gauge;
 mod keyspace;
 mod named;
 mod preflight;
@@ -28,7 +29,6 @@ use crate::existing_servers::discovery::{System, Topology};
 use crate::types::Kind;
 use keyspace::Keyspace;
 use named::{Holder, Holders};
-pub use preflight::Memory;
 pub use record::Record;
 
 /// How often the record is stored again, which also restores it after a failover or a restart.
@@ -312,10 +312,21 @@ impl Footprint {
         }
     }
 
+    /// Declares that a refused run has written no key, so that the servers get no request to remove any.
+    #[doc(hidden)]
+    pub fn withdraw(&self) {
+        let mut state = self.state();
+        state.record.removed = state.stored.is_none();
+        let _ = state.save();
+    }
+
     /// Removes the keys of this run.
     pub(crate) async fn leave(&self) -> Result<(), String> {
         self.state().is_leaving = true;
         let record = self.record();
+        if record.removed {
+            return Ok(());
+        }
         let removed = self.remove(&record).await;
         let data = self.named_data().unwrap_or_else(|| format!("keys with the prefix `{}`", record.prefix));
         removed.map_err(|error| format!("{data} may remain ({error})"))?;

@@ -3,7 +3,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `discovery` | finding and contacting the servers |
-//! | `footprint` | the keys that a run writes to them, and their removal |
+//! | `footprint` | the keys that a run writes to them, the room for these, and their removal |
 
 pub(crate) mod discovery;
 pub(crate) mod footprint;

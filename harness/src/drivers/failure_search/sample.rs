@@ -13,8 +13,8 @@ use machines::interrupt::Interrupt;
 use nix::sys::signal::Signal;
 use results::compose::exit_code;
 use results::internal::{
-    Awaited, Failure, FailureKind, Judgement, LongerWaitEvent, Tested, excused_assertion, stable,
-    with_clients,
+    Awaited, Failure, FailureKind, Gap, Judgement, LongerWaitEvent, Tested, damage_lines, excused_assertion,
+    stable, with_clients,
 };
 use results::nemesis::NemesisLog;
 use results::run_results::RunResults;
@@ -54,6 +54,9 @@ pub(crate) struct Sample {
     pub(crate) tested: Tested,
     /// The warning of a failed assertion that was excused.
     pub(crate) excused_assertion: Option<String>,
+    /// The damage to a user's servers.
+    pub(crate) damage: Vec<String>,
+    pub(crate) lacks_room: bool,
     /// What the run has waited for past its limits.
     pub(crate) longer_waits: Vec<Awaited>,
     /// The duration of the run on its own clock.
@@ -95,6 +98,8 @@ impl Sample {
             anomalies,
             tested: Tested::of(results, &log, &judgement),
             excused_assertion: excused_assertion(results),
+            damage: damage_lines(results),
+            lacks_room: judgement.gaps.contains(&Gap::NoRoom),
             longer_waits: LongerWaitEvent::all(&log).map(|wait| wait.awaited).collect(),
             duration: Duration::from_nanos(
                 history.get(history.len().saturating_sub(1)).map_or(0, |it| it.time),
@@ -285,7 +290,10 @@ fn in_child(
         Ok(printed) => printed,
         Err(error) => {
             let files = path.ok().map(|path| (path, root));
-            return Ok(Sample { files, ..Sample::failed(exit_code::HARNESS_FAILURE, error) });
+            // Servers with other users can fill up between two runs.
+            let is_refused = args.containers.is_shared() && error.kind() == std::io::ErrorKind::InvalidInput;
+            let code = if is_refused { exit_code::BAD_INPUT } else { exit_code::HARNESS_FAILURE };
+            return Ok(Sample { files, ..Sample::failed(code, error) });
         }
     };
     let path = path?;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
+use machines::backend::attached::Allowance;
 use machines::exit::Exit;
 use machines::interrupt::Interrupt;
 use results::internal::{CutOffRun, FailureKind, FollowUp, Hunt, Measured, Purpose as TestedFor, WarnedRun};
@@ -224,6 +225,7 @@ impl Search for Searcher<'_, '_> {
         match ended {
             Some(ended) => {
                 self.note_remarks(&drawn, &ended.sample);
+                self.note_room(&drawn, &ended.sample);
                 let has_failure = !ended.sample.failures.is_empty();
                 if ended.is_overdue || ended.is_cut_off && !has_failure {
                     self.note_cut_off(&drawn, &ended);
@@ -275,6 +277,13 @@ impl Searcher<'_, '_> {
         if cannot_start(purpose, sample) {
             return Err(self.hunter.refuse_to_start(drawn, sample));
         }
+        if sample.exit_code == results::compose::exit_code::BAD_INPUT
+            && drawn.scenario.args.containers.is_shared()
+        {
+            hunt.problems.push(format!("the hunt stopped, because a run was refused: {}", sample.reason));
+            self.hunter.has_first = true;
+            return Ok(());
+        }
         note_speed(hunt, purpose, drawn, ended);
         count(hunt, drawn, sample);
         if self.draws && purpose == Purpose::Throughput {
@@ -297,6 +306,19 @@ impl Searcher<'_, '_> {
         let cost = if drawn.scenario.repeats_exactly() { sample.trace.events as f64 } else { ended.seconds };
         self.appeal.note(drawn.workload(), &drawn.classes, cost, is_repeat);
         self.hunter.show(purpose != Purpose::Search)
+    }
+
+    /// Ends the hunt when a user's server has no room for more runs.
+    fn note_room(&mut self, drawn: &Drawn, sample: &Sample) {
+        let hunt = &mut self.hunter.hunt;
+        if hunt.damage.is_empty() {
+            hunt.damage.clone_from(&sample.damage);
+        }
+        let may_overfill = drawn.scenario.args.containers.allow.contains(&Allowance::Overfill);
+        if sample.lacks_room || !sample.damage.is_empty() && !may_overfill {
+            hunt.problems.push("the hunt stopped, because a server has too little room".to_owned());
+            self.hunter.has_first = true;
+        }
     }
 
     /// Notes what a run has excused and what its scenarios have tested, also if it was cut off.

@@ -23,6 +23,7 @@ pub(crate) fn printed_json(command: &mut Command, limit: Duration) -> io::Result
 }
 
 /// Like [`printed_json`]. The command receives the first signal that `stop` returns, and any later SIGKILL.
+/// The error of a run that was refused has the kind `InvalidInput`.
 pub(crate) fn printed_json_until(
     command: &mut Command,
     limit: Duration,
@@ -36,7 +37,9 @@ pub(crate) fn printed_json_until(
     serde_json::from_str(&contents(stdout)?).or_else(|_| {
         let stderr = contents(stderr)?;
         let last = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no error output");
-        Err(io::Error::other(format!("{status}: {last}")))
+        let is_refused = status.code() == Some(results::compose::exit_code::BAD_INPUT.into());
+        let kind = if is_refused { io::ErrorKind::InvalidInput } else { io::ErrorKind::Other };
+        Err(io::Error::new(kind, format!("{status}: {last}")))
     })
 }
 

@@ -256,7 +256,7 @@ impl Runner<'_> {
                 RunFiles::new(dir, false, None).settle();
             }
         };
-        let has_warning = record.details.excused_assertion.is_some();
+        let has_warning = record.details.excused_assertion.is_some() || !record.details.damage.is_empty();
         let is_notable = record.details.stopped || record.has_further_failure() || has_warning;
         let run = &mut record.run;
         run.harness_failures = failures;

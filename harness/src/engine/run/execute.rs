@@ -46,7 +46,7 @@ use super::resilience::Resilient;
 use super::scenarios::ScenarioRun;
 use super::servers::ServerLog;
 use super::settle::Settled;
-use super::shared::SharedServers;
+use super::shared::{Fitted, SharedServers};
 use super::witness::Witness;
 use super::{monitor, parts, proxied, support};
 use crate::engine::patience::{Controls, Patience};
@@ -244,6 +244,9 @@ impl Phases<'_> {
                 }
                 () = user.raised(), if !self.interrupt.is_raised() => self.progress.note_interrupt(),
                 Some(()) = OptionFuture::from(self.shared.map(SharedServers::exit_requested)) => return Ok(()),
+                Some(()) = OptionFuture::from(self.shared.map(SharedServers::out_of_room)), if !self.interrupt.is_raised() => {
+                    self.progress.println("a server is running out of room; ending the run");
+                }
                 Some(anomaly) = OptionFuture::from(prover.as_ref().map(Prover::anomaly)) => {
                     prover = None;
                     if !self.is_loading.get() || self.interrupt.is_raised() {
@@ -515,6 +518,7 @@ impl Phases<'_> {
         let end = began + limit.as_nanos() as u64;
         let parts = Arc::clone(&self.runner.parts);
         let generator = HeldBack::new(generator, self.plan, &parts, end);
+        let generator = Fitted::new(generator, self.shared, end);
         let mut generator = UnderFaults::new(generator, status, end, self.plan, parts, self.patience);
         let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
         let loaded =

@@ -1,34 +1,35 @@
-//! The duties of a run on existing servers: warnings, the record of its keys, and their removal.
+//! The duties of a run on existing servers: their headroom, the record of its keys, and their removal.
 
+mod budget;
+mod fitted;
+mod headroom;
 pub(crate) mod journal;
 mod reattach;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use machines::interrupt::{DelayedExit, Interrupt};
 use machines::output;
-use results::nemesis::events::EvictionEvent;
 use results::text::visible;
 use targets::endpoints::Footprint;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Mutex;
-use tokio::task::{JoinError, JoinSet};
-use workloads::Capability;
+use tokio::task::JoinSet;
 
+use super::failure::ExecuteError;
 use crate::engine::flags::shell::shell_words;
 use crate::engine::plan::Plan;
 use crate::faults::Fault;
-use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
-
-const EVICTION_POLL_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) use fitted::Fitted;
+use headroom::Headroom;
 
 /// The existing servers of a run. While this value exists, a second Ctrl-C waits for the keys' removal.
 pub(super) struct SharedServers<'a> {
     plan: &'a Plan,
-    evictions: Arc<Evictions>,
+    footprint: Arc<Footprint>,
+    recorder: Arc<Recorder>,
+    headroom: Arc<Headroom>,
     tasks: Mutex<JoinSet<()>>,
     exit: DelayedExit,
 }
@@ -45,31 +46,31 @@ impl<'a> SharedServers<'a> {
                 clean_command(plan, &run_dir(recorder))
             ),
         });
-        let is_lock = |needed: &Capability| matches!(needed, Capability::Lock | Capability::NamedLocks);
-        let evictions = Evictions {
-            footprint,
-            recorder: Arc::clone(recorder),
-            has_expiring_keys: plan.client.is_some() || plan.workload.requires().iter().any(is_lock),
-            counts: Mutex::default(),
-        };
-        Some(SharedServers { plan, evictions: Arc::new(evictions), tasks: Mutex::default(), exit })
+        let recorder = Arc::clone(recorder);
+        let headroom = Arc::new(Headroom::new(plan, Arc::clone(&footprint), Arc::clone(&recorder)));
+        Some(SharedServers { plan, footprint, recorder, headroom, tasks: Mutex::default(), exit })
     }
 
-    /// Returns the warnings about the servers and starts the background work. The connections belong to
-    /// `runtime`, so that they outlive the load.
-    pub(super) async fn enter(&self, runtime: &Handle) -> Result<Vec<String>, JoinError> {
+    /// Refuses servers that lack room or forbid the run's keys. Otherwise returns the warnings about them and starts
+    /// the background work. The connections belong to `runtime`, so that they outlive the load.
+    pub(super) async fn enter(&self, runtime: &Handle) -> Result<Vec<String>, ExecuteError> {
         let workload = self.plan.client.is_none().then(|| self.plan.similar_workload());
-        let evictions = Arc::clone(&self.evictions);
+        let footprint = Arc::clone(&self.footprint);
+        let headroom = Arc::clone(&self.headroom);
         let preflight = runtime.spawn(async move {
-            let warnings = evictions.footprint.preflight(workload).await;
-            evictions.poll().await;
-            warnings
+            // Even the probes and the list of keys can be too much for a full server.
+            let unreadable = headroom.admit().await?;
+            let mut warnings = footprint.try_commands(workload).await?;
+            warnings.extend(unreadable);
+            Ok(warnings)
         });
-        let mut warnings = preflight.await?;
+        let admitted = preflight.await?.inspect_err(|_| self.footprint.withdraw());
+        let mut warnings = admitted.map_err(ExecuteError::Workload)?;
         warnings.extend(self.harmful_drills());
-        let evictions = Arc::clone(&self.evictions);
+        let footprint = Arc::clone(&self.footprint);
+        let headroom = Arc::clone(&self.headroom);
         let work = async move {
-            tokio::join!(evictions.footprint.renew(), evictions.watch());
+            tokio::join!(footprint.renew(), headroom.watch());
         };
         self.tasks.lock().await.spawn_on(work, runtime);
         Ok(warnings)
@@ -86,7 +87,7 @@ impl<'a> SharedServers<'a> {
 
     /// Fails if the workload may write keys that would stay on the servers.
     pub(super) fn verify_keys(&self) -> Result<(), String> {
-        if self.plan.has_unknown_keys() && self.evictions.footprint.lacks_declared_keys() {
+        if self.plan.has_unknown_keys() && self.footprint.lacks_declared_keys() {
             return Err(
                 "the keys of this workload's own operations could not be removed from Redis; make the \
                         client list them as `keys` in its answer to `hello`"
@@ -98,7 +99,12 @@ impl<'a> SharedServers<'a> {
 
     /// Returns whether the run has created tables or queues, which it does before any client starts.
     pub(super) fn is_prepared(&self) -> bool {
-        self.evictions.footprint.is_prepared()
+        self.footprint.is_prepared()
+    }
+
+    /// Waits until a server has no room for the rest of the run.
+    pub(super) async fn out_of_room(&self) {
+        self.headroom.exhausted().await;
     }
 
     /// Waits for a second Ctrl-C.
@@ -108,12 +114,15 @@ impl<'a> SharedServers<'a> {
 
     /// Removes the run's keys. The error ends with the command that tries again.
     pub(super) fn leave(&self, runtime: &Runtime) -> Result<(), String> {
-        let Evictions { footprint, recorder, .. } = &*self.evictions;
+        let SharedServers { footprint, recorder, .. } = self;
         let left = runtime.block_on(async {
             let left = self.plan.target.existing_servers().leave(&self.plan.options).await;
+            let mut tasks = self.tasks.lock().await;
+            let has_entered = !tasks.is_empty();
+            tasks.shutdown().await;
             // The removal has found the current primaries.
-            if !self.exit.requested.is_raised() {
-                self.evictions.poll().await;
+            if has_entered && !self.exit.requested.is_raised() {
+                self.headroom.conclude().await;
             }
             left
         });
@@ -156,38 +165,4 @@ fn clean_command(plan: &Plan, run: &str) -> String {
     }
     words.extend(["--run", run]);
     shell_words(&words.into_iter().map(str::to_owned).collect::<Vec<_>>())
-}
-
-/// Records the evictions that may have hit the run's keys.
-struct Evictions {
-    footprint: Arc<Footprint>,
-    recorder: Arc<Recorder>,
-    /// The policies `volatile-*` evict only such keys.
-    has_expiring_keys: bool,
-    /// The last counter of each server.
-    counts: Mutex<BTreeMap<String, u64>>,
-}
-
-impl Evictions {
-    async fn watch(&self) {
-        loop {
-            tokio::time::sleep(EVICTION_POLL_INTERVAL).await;
-            self.poll().await;
-        }
-    }
-
-    async fn poll(&self) {
-        let mut counts = self.counts.lock().await;
-        let is_first = counts.is_empty();
-        for server in self.footprint.memory().await.into_iter().flatten() {
-            // A primary that appears later was a replica, and replicas do not evict.
-            let initial = if is_first || server.policy == "noeviction" { server.evicted } else { 0 };
-            let before = counts.insert(server.address.clone(), server.evicted).unwrap_or(initial);
-            // A restart resets the counter.
-            let keys = server.evicted.checked_sub(before).unwrap_or(server.evicted);
-            if keys > 0 && (self.has_expiring_keys || !server.policy.starts_with("volatile")) {
-                record_event(&self.recorder, &EvictionEvent::new(server.address, keys));
-            }
-        }
-    }
 }

@@ -126,7 +126,7 @@ fn release_after_expiry_is_reported_as_a_lost_lock() {
 fn full_database_is_unknown_and_named() {
     let Some(etcd) = Etcd::start(NEW, &["--quota-backend-bytes=1"]) else { return };
     assert!(etcd.request("put a b").contains("database space exceeded"));
-    let (ended, dir) = Run::start(&etcd, "-t 1s -w append --recovery-limit 1s").end();
+    let (ended, dir) = Run::start(&etcd, "-t 1s -w append --recovery-limit 1s --allow overfill").end();
     let ended = ended.with_code(2);
     assert!(ended.stderr.contains("NOSPACE"), "{}", ended.stderr);
     assert!(ended.stdout.contains("database space exceeded"), "{}", ended.stdout);

@@ -10,4 +10,5 @@ mod lock_libraries;
 mod output;
 mod proxy;
 mod redis;
+mod room;
 mod shared;

@@ -199,7 +199,7 @@ fn an_injected_fault_is_named_with_its_outage() {
 
 #[test]
 fn an_unknown_verdict_quotes_the_server() {
-    let short = "-w register -c 40 -t 1s --rate 300 --recovery-limit 200ms";
+    let short = "-w register -c 40 -t 1s --rate 300 --recovery-limit 200ms --allow overfill";
     for (args, error) in [
         (&["--rename-command", "EVAL", "other"][..], "ERR unknown command"),
         (&["--maxmemory", "100kb"], "OOM command not allowed"),

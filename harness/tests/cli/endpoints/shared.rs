@@ -6,11 +6,8 @@ use nix::sys::signal::Signal::SIGTERM;
 use serde_json::Value as Json;
 
 use super::cleanup::{await_writes, clean, keys, kill_with_caretaker, start};
-use crate::fixtures::{Etcd, Redis, SYSTEM, eventually};
+use crate::fixtures::{Redis, SYSTEM, eventually};
 use crate::program::{Ended, LIMIT, TestDir, finish, stormglass};
-
-/// Makes a run that cannot recover short.
-const BRIEF: &str = "-t 200ms --rate 200 --recovery-limit 200ms";
 
 fn run(dir: &TestDir, redis: &Redis, args: &str) -> Ended {
     finish(dir.run(&format!("redis --endpoint {} {args}", redis.address())))
@@ -109,30 +106,6 @@ fn a_refusing_server_gets_ten_requests_per_second_and_client() {
 }
 
 #[test]
-fn a_full_redis_is_announced_and_never_valid() {
-    let Some(redis) = Redis::start(&["--maxmemory", "100kb"]) else { return };
-    let ended = run(&TestDir::new(), &redis, &format!("-w append {BRIEF}")).with_code(2);
-    assert!(
-        ended.stderr.contains("has little room") && !ended.stderr.contains("workload needs"),
-        "{}",
-        ended.stderr
-    );
-    assert!(ended.stdout.contains("OOM") && !ended.stderr.contains("may remain"), "{}", ended.stdout);
-    assert_eq!(keys(&redis), "");
-}
-
-#[test]
-fn a_full_etcd_is_announced_and_never_valid() {
-    let Some(etcd) = Etcd::start(SYSTEM, &["--quota-backend-bytes=1"]) else { return };
-    assert!(etcd.request("put mine 1").contains("space exceeded"));
-    let dir = TestDir::new();
-    let ended =
-        finish(dir.run(&format!("etcd --endpoint {} -w append {BRIEF}", etcd.address()))).with_code(2);
-    assert!(ended.stderr.contains("NOSPACE") && ended.stderr.contains("of its quota"), "{}", ended.stderr);
-    assert_eq!(etcd.request("get stormglass --prefix"), "");
-}
-
-#[test]
 fn an_evicted_key_is_not_a_violation_but_a_deleted_one_is() {
     let evict = ["config set maxmemory 1", "ping", "config set maxmemory 100mb"];
     for (requests, code) in [(&evict[..], 2), (&["flushall"], 1)] {
@@ -140,8 +113,10 @@ fn an_evicted_key_is_not_a_violation_but_a_deleted_one_is() {
             return;
         };
         let dir = TestDir::new();
-        let mut running =
-            start(&dir, &format!("redis --endpoint {} -w counter --rate 200 --json", redis.address()));
+        let mut running = start(
+            &dir,
+            &format!("redis --endpoint {} -w counter --rate 200 --json --allow overfill", redis.address()),
+        );
         await_writes(&dir, &mut running);
         for request in requests {
             redis.request(request);
@@ -151,7 +126,7 @@ fn an_evicted_key_is_not_a_violation_but_a_deleted_one_is() {
         running.await_some("reads", |_| (reads() > before + 20).then_some(()));
         running.signal(SIGTERM);
         let ended = running.end_within(LIMIT);
-        assert!(ended.stderr.contains("evicts keys when it is full"), "{}", ended.stderr);
+        assert_eq!(ended.stderr.contains("Damage: "), code == 2, "{}", ended.stderr);
         let checked = finish(stormglass(["check", "--json", dir.latest().to_str().unwrap()])).with_code(code);
         assert_eq!(ended.json()["verdict"], checked.json()["verdict"]);
         assert_eq!(checked.stdout.contains("evicted keys during the run"), code == 2, "{}", checked.stdout);
@@ -168,9 +143,8 @@ fn renamed_and_forbidden_commands_are_announced() {
         ("EVAL", "+@all", "register", "the workload needs EVAL"),
         ("DEL UNLINK", "+@all", "set", "will not be able to remove its keys"),
         ("", "+@read +@write +ping +role +eval", "append", "the workload needs MULTI, EXEC"),
-        ("", "+@all -@dangerous", "set", "cannot tell whether the server evicts"),
+        ("", "+@all -@dangerous", "set", "cannot read the headroom"),
         ("", "+@all -@hash", "set", "will need the run's directory"),
-        ("", "+@all resetkeys ~app:*", "set", "--opt prefix"),
     ] {
         let args: Vec<_> =
             renamed.split_whitespace().flat_map(|name| ["--rename-command", name, ""]).collect();

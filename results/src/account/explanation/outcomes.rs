@@ -9,6 +9,7 @@ use super::{Explanation, Outcome, parts};
 use crate::account::log_step::LogStep;
 use crate::judgement::low_service::LowService;
 use crate::judgement::rules::coverage::succeeded;
+use crate::judgement::rules::room;
 use crate::record::check_results::{CheckerResult, MAIN_ERROR, OUT_OF_TIME, SERVICE};
 use crate::record::coverage::CoverageVerdict;
 use crate::record::crash_cause::{CrashCause, ProtocolMistake};
@@ -349,6 +350,10 @@ fn unknown(record: &Record<'_>) -> Explanation {
         Some(name) if results.checker(name).is_some_and(has_unproven_jobs) => {
             ("No verdict: the reports of the workers leave jobs in doubt", None)
         }
+        Some(room::NAME) => (
+            "No verdict: a server had too little room",
+            Some("Give the server more room, or run again with a lower --rate or a shorter --time-limit"),
+        ),
         Some("service") => ("No verdict: too few operations succeeded", Some(MORE_LOAD)),
         Some(LIMITS) if Measurement::all(results).iter().all(|it| it.status != LimitStatus::Stalled) => {
             ("No verdict: a limit on availability may be broken", None)

@@ -20,7 +20,7 @@ use serde::Serialize;
 
 use crate::account::cause::{Cause, Violation};
 use crate::account::explanation::Explanation;
-use crate::account::log_errors;
+use crate::account::{log_errors, room};
 use crate::judgement::answers::{Answers, Problem};
 use crate::judgement::disturbances::Disturbances;
 use crate::judgement::exits::{self, judged_log};
@@ -290,7 +290,7 @@ fn warnings(results: &RunResults, log: &NemesisLog, addresses: &Addresses) -> Ve
     let of_checkers = results.checkers.0.iter().filter_map(|(_, result)| result.details.get("warning"));
     let of_checkers = of_checkers.filter_map(|text| text.as_str().map(str::to_owned));
     let mut warnings = Vec::new();
-    let of_checkers = of_checkers.chain(untested_jobs(results, log));
+    let of_checkers = of_checkers.chain(untested_jobs(results, log)).chain(room::warnings(log));
     for text in left.chain(recorded).chain(of_checkers).map(|text| addresses.replace(&text)) {
         if !text.is_empty() && warnings.len() < MAX_WARNINGS && !warnings.contains(&text) {
             warnings.push(text);

@@ -80,6 +80,9 @@ pub struct Hunt {
     pub late_runs: Vec<(String, u64)>,
     /// The first run in which a failed assertion was excused.
     pub excused_assertion: Option<WarnedRun>,
+    /// What the first run that damaged a user's servers did, with the remedy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damage: Vec<String>,
     /// The operations of the runs without a failure, by workload.
     pub operations: BTreeMap<String, Operations>,
     /// The known issues with `always` that no run has shown.

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::Skipped;
 use super::campaign::CampaignResults;
-use super::view::{CaseView, RunView, address, listed, notable_runs, ranked_cases, sign};
+use super::view::{CaseView, RunView, address, damage, listed, notable_runs, ranked_cases, sign};
 use crate::judgement::known::wanted::{TO_ACCEPT, as_toml};
 use crate::outputs::summary::markdown::fenced;
 use crate::record::exit_code;
@@ -40,6 +40,7 @@ impl CampaignResults {
         let views = self.views();
         let (cases, runs) = (ranked_cases(&views), notable_runs(&views));
         let mut out = format!("# {}\n\n{}\n", cell(&self.suite.title), self.heading(&views).line());
+        list(&mut out, &mut damage(&views).into_iter().map(|text| sentence(text)));
         let mut facts: Vec<_> =
             self.circumstances().iter().map(|(name, value)| format!("{name} {}", code(value))).collect();
         facts.extend(self.pipeline().and_then(|job| Some(format!("[{}]({})", code(&job.name), job.url?))));

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::campaign::CampaignResults;
 use super::category::Category;
-use super::view::{CaseView, RunView, address, listed, ranked_cases, report_path};
+use super::view::{CaseView, RunView, address, damage, listed, ranked_cases, report_path};
 use crate::account::suite_run::SuiteRun;
 use crate::judgement::known::wanted::as_toml;
 use crate::judgement::service_level::ServiceLevel;
@@ -26,7 +26,8 @@ impl CampaignResults {
         let heading = self.heading(&views);
         let counts = heading.counts.iter().map(|(category, count)| (category, category.counted(*count)));
         let facts = self.circumstances().into_iter().map(|(name, value)| (name, sentence(&value)));
-        let notes = self.problems.iter().chain(&self.notes).take(MAX_NOTES).map(|text| sentence(text));
+        let notes = damage(&views).into_iter().chain(&self.problems).chain(&self.notes);
+        let notes = notes.take(MAX_NOTES).map(|text| sentence(text));
         let changes = self.changes(&views).into_iter();
         let changes = changes.map(|(label, cases)| (label, listed(&cases, |name| sentence(name))));
         let earlier = self.trend.campaigns.iter().rev().map(|earlier| {

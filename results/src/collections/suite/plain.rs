@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::campaign::CampaignResults;
-use super::view::{CaseView, RunView, listed, notable_runs, ranked_cases};
+use super::view::{CaseView, RunView, damage, listed, notable_runs, ranked_cases};
 use crate::judgement::known::wanted::{TO_ACCEPT, WantedEntry, as_toml};
 use crate::text::words::plain_count;
 use crate::text::{columns, visible, visible_command, wrap, wrap_command};
@@ -26,6 +26,7 @@ impl CampaignResults {
         let views = self.views();
         let cases = ranked_cases(&views);
         let mut text = Text { lines: Vec::new(), width: width.max(MIN_WIDTH) };
+        damage(&views).iter().for_each(|line| text.add("", line));
         text.add("", &self.suite.title);
         let facts: Vec<_> =
             self.circumstances().iter().map(|(name, value)| format!("{name} {value}")).collect();

@@ -101,6 +101,15 @@ pub(super) fn ranked_cases<'v, 'a>(views: &'v [CaseView<'a>]) -> Vec<&'v CaseVie
     cases
 }
 
+/// Returns the first damages to a user's servers.
+pub(super) fn damage<'a>(views: &[CaseView<'a>]) -> Vec<&'a String> {
+    const MAX_LINES: usize = 5;
+    let details = views.iter().flat_map(|view| &view.runs).filter_map(|run| run.details);
+    let mut lines = crate::text::words::distinct(details.flat_map(|details| &details.damage));
+    lines.truncate(MAX_LINES);
+    lines
+}
+
 /// Returns the runs that deserve a note, failures first.
 pub(super) fn notable_runs<'v, 'a>(views: &'v [CaseView<'a>]) -> Vec<&'v RunView<'a>> {
     let mut runs: Vec<_> = views.iter().flat_map(|view| &view.runs).filter(|run| run.is_notable()).collect();

@@ -6,7 +6,7 @@
 //! | `crashes`, `log_errors`, `corrupt_answers`, `recovery`, `early_end` | the other failures |
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
 //! | `lost_node`, `unfinished`, `late_data`, `interference`, `old_data`, `unobserved_sync` | which violations are not proven |
-//! | `coverage`, `progress`, `incomplete`, `unsettled`, `final_reads`, `fault_effect` | whether the run tested enough |
+//! | `coverage`, `progress`, `incomplete`, `unsettled`, `final_reads`, `fault_effect`, `room` | whether the run tested enough |
 //! | `gaps` | whether an `unknown` is harmless |
 //!
 //! Missing data is not called lost while it still arrives, a process is down or a queue has stopped delivering. A
@@ -46,6 +46,7 @@ pub(crate) mod progress;
 pub(crate) mod recovery;
 pub(crate) mod replicas;
 pub(crate) mod restart_policy;
+pub(crate) mod room;
 pub(crate) mod timeouts;
 pub(crate) mod unfinished;
 pub(crate) mod unobserved_sync;

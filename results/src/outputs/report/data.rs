@@ -21,6 +21,7 @@ use crate::record::nemesis::events::{
     WallClockEvent, WarningEvent,
 };
 use crate::record::nemesis::{Attempt, LeadersEvent, NemesisLog};
+use crate::record::room::RoomEvent;
 use crate::record::run_results::RunResults;
 use crate::record::server_events::ReachEvent;
 use crate::record::stalls::StallEvent;
@@ -36,11 +37,12 @@ const FAULTS_WITH_EVIDENCE: usize = 400;
 /// The maximum number of nemesis events of each type.
 const MARKS_SHOWN: usize = 5000;
 /// Events that have their own section, or are too frequent for a line across the timeline.
-const UNDRAWN_MARKS: [&str; 12] = [
+const UNDRAWN_MARKS: [&str; 13] = [
     Deployment::NAME,
     ReachEvent::NAME,
     RestartEvent::NAME,
     BrokenRuleEvent::NAME,
+    RoomEvent::NAME,
     StallEvent::NAME,
     OperationsEvent::NAME,
     WallClockEvent::NAME,

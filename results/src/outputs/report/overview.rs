@@ -6,6 +6,7 @@ use super::errors::Nodes;
 use super::trim::{Limits, trimmed};
 use crate::account::overview::Overview;
 use crate::account::promise;
+use crate::account::room::damage_lines;
 use crate::judgement::observation::ObservationKind;
 use crate::record::measurements::Measurement;
 use crate::record::run_results::RunResults;
@@ -54,6 +55,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
         "is_run": overview.is_run,
         "liars": overview.liars,
         "unix_ms": clock.0,
+        "damage": damage_lines(results),
         "warnings": overview.warnings,
         "servers": servers.collect::<Vec<_>>(),
         "deployment": overview.deployment_listing(),

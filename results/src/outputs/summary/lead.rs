@@ -6,6 +6,7 @@ use checkers::Verdict;
 
 use super::FullSummary;
 use crate::account::explanation::{Explanation, Outcome};
+use crate::account::room::damage_lines;
 use crate::judgement::failures::passes_with_log_error;
 use crate::judgement::low_service::LowService;
 use crate::record::context::Context;
@@ -44,6 +45,7 @@ impl FullSummary<'_> {
             Verdict::Valid if LowService::of(results).is_some() || passes_with_log_error(results) => {
                 warning("valid")
             }
+            Verdict::Valid if !damage_lines(results).is_empty() => warning("valid"),
             Verdict::Valid => Mark { word: "valid", icon: '✓', emoji: "✅", color: 32 },
         }
     }

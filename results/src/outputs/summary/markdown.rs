@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::lead::paragraph;
 use super::{FullSummary, MAX_TABLE_ROWS};
+use crate::account::room::damage_lines;
 use crate::account::{promise, scenarios};
 use crate::judgement::rules::coverage::installed;
 use crate::judgement::rules::progress::Served;
@@ -14,7 +15,12 @@ impl FullSummary<'_> {
     /// Renders the summary as a Markdown section.
     pub fn markdown(&self) -> String {
         let (results, explanation, mark) = (self.results, self.explanation(), self.mark());
-        let mut out = format!(
+        let mut out = String::new();
+        for damage in damage_lines(results) {
+            let _ = writeln!(out, "**{}**\n", markdown(&damage, 1000));
+        }
+        let _ = write!(
+            out,
             "## {} {}: {}\n\n**{}**\n\n{}\n\n",
             mark.emoji,
             mark.word,

@@ -9,6 +9,7 @@ use super::lead::paragraph;
 use super::overview::{MAX_ERRORS, MAX_OUTAGES};
 use super::{Color, FullSummary, MAX_LISTED, WIDTH};
 use crate::account::explanation::Explanation;
+use crate::account::room::damage_lines;
 use crate::account::{promise, scenarios};
 use crate::judgement::rules::progress::Served;
 use crate::record::check_results::HARNESS;
@@ -131,6 +132,13 @@ impl FullSummary<'_> {
     }
 
     fn render(&self, mut screen: Screen, explanation: &Explanation) -> Screen {
+        for damage in damage_lines(self.results) {
+            for line in screen.wrapped(&damage, 0, 6) {
+                let line = screen.styled("1;31", &line);
+                let _ = writeln!(screen.out, "{line}");
+            }
+            screen.out.push('\n');
+        }
         self.write_verdict(&mut screen);
         write_explanation(&mut screen, explanation, promise::sentence(self.results));
         self.write_other_cases(&mut screen, explanation);

@@ -211,6 +211,7 @@ messages! {
         leader: u64 = (uint64, tag = "4"),
         term as "raftTerm": u64 = (uint64, tag = "6"),
         applied as "raftAppliedIndex": u64 = (uint64, tag = "7"),
+        errors: Vec<String> = (string, repeated, tag = "8"),
         learner as "isLearner": bool = (bool, tag = "10"),
         quota as "dbSizeQuota": i64 = (int64, tag = "12"),
     }

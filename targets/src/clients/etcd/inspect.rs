@@ -13,8 +13,6 @@ use crate::clients::web::{HttpRequest, WebConnection};
 
 /// The timeout for `/metrics` and `/version`, which are optional.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The free space below which a run could exhaust the quota, in bytes.
-const MIN_ROOM: u64 = 64 << 20;
 
 /// A cluster, as one member knows it.
 #[derive(Clone, Debug)]
@@ -39,7 +37,11 @@ pub(crate) struct Description {
     pub(crate) leader: Option<bool>,
     pub(crate) learner: bool,
     pub(crate) db_size: Option<u64>,
+    /// Zero if the quota is disabled.
     pub(crate) quota: Option<u64>,
+    pub(crate) revision: Option<u64>,
+    /// Whether it reports a NOSPACE alarm.
+    pub(crate) is_out_of_space: bool,
     pub(super) term: Option<u64>,
     pub(super) applied: Option<u64>,
 }
@@ -90,12 +92,14 @@ impl EtcdClient {
             db_size: u64::try_from(status.db_size).ok(),
             // Reported since etcd 3.6.
             quota: u64::try_from(status.quota).ok().filter(|quota| *quota > 0),
+            revision: u64::try_from(status.header.revision).ok(),
+            is_out_of_space: status.errors.iter().any(|error| error.contains("NOSPACE")),
             term: Some(status.term),
             applied: Some(status.applied),
         })
     }
 
-    async fn describe_by_http(&self, address: &str) -> Description {
+    pub(crate) async fn describe_by_http(&self, address: &str) -> Description {
         let (metrics, version) = tokio::join!(self.page(address, "/metrics"), self.page(address, "/version"));
         let version: serde_json::Value = serde_json::from_str(&version).unwrap_or_default();
         Description {
@@ -103,7 +107,9 @@ impl EtcdClient {
             leader: metric(&metrics, "etcd_server_is_leader").map(|value| value == 1),
             learner: metric(&metrics, "etcd_server_is_learner") == Some(1),
             db_size: metric(&metrics, "etcd_mvcc_db_total_size_in_bytes"),
-            quota: metric(&metrics, "etcd_server_quota_backend_bytes").filter(|quota| *quota > 0),
+            quota: metric(&metrics, "etcd_server_quota_backend_bytes"),
+            revision: metric(&metrics, "etcd_debugging_mvcc_current_revision"),
+            is_out_of_space: false,
             term: None,
             applied: metric(&metrics, "etcd_server_proposals_applied_total"),
         }
@@ -146,25 +152,12 @@ impl EtcdClient {
         }
     }
 
-    /// Returns the reasons why a run may fail or may harm the cluster.
+    /// Returns the reasons why a run may fail.
     pub(crate) async fn warnings(&self, address: &str) -> Vec<String> {
         let mut warnings = Vec::new();
         for alarm in self.alarms(address).await.unwrap_or_default() {
             warnings.push(format!(
                 "etcd has a {alarm} alarm and rejects writes; remove the cause, then run `etcdctl alarm disarm`"
-            ));
-        }
-        let mut member = self.describe(address).await.unwrap_or_default();
-        if member.quota.is_none() {
-            member.quota = self.describe_by_http(address).await.quota;
-        }
-        if let (Some(size), Some(quota)) = (member.db_size, member.quota)
-            && quota.saturating_sub(size) < MIN_ROOM
-        {
-            let [size, quota] = [size, quota].map(|bytes| bytes as f64 / f64::from(1 << 20));
-            warnings.push(format!(
-                "{address} uses {size:.1} MiB of its quota of {quota:.1} MiB, and etcd rejects all writes once \
-                 the quota is reached; compact and defragment it, or raise --quota-backend-bytes"
             ));
         }
         warnings.extend(self.check_access(address).await.err().filter(is_denied).map(|error| error.reason));

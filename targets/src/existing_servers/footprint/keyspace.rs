@@ -31,10 +31,6 @@ pub(super) trait Keyspace: Send {
 
     /// Deletes the record's keys and adds their number to `deleted`, also if some remain.
     async fn delete(&mut self, record: &Record, deleted: &mut u64) -> Result<(), String>;
-
-    fn redis(&mut self) -> Option<&mut Primaries> {
-        None
-    }
 }
 
 pub(super) fn open(system: &Arc<System>) -> Box<dyn Keyspace> {
@@ -116,10 +112,6 @@ impl Keyspace for Primaries {
             Err(error) if is_forbidden(&error) => self.for_each_key("DEL", record, deleted).await,
             result => result,
         }
-    }
-
-    fn redis(&mut self) -> Option<&mut Primaries> {
-        Some(self)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds the settings of a server that endanger its data or the run.
+//! Tries whether a server accepts the commands of a run.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,8 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::Footprint;
-use super::primaries::{Command, Primaries, command, is_forbidden};
-use crate::clients::redis::Info;
-use crate::clients::resp::Reply;
+use super::primaries::{Command, Primaries, is_forbidden};
 use crate::existing_servers::discovery::Topology;
-
-/// The free memory below which a run could fill a Redis, in bytes.
-const MIN_ROOM: u64 = 16 << 20;
 
 /// One use of each command. `@` stands for the run's prefix. Redis checks the number of arguments before
 /// the permission, and `ACL DRYRUN` is for administrators, so the commands are really run. Those that
@@ -49,76 +44,18 @@ const PROBES: &[&str] = &[
 ];
 /// Either of these can remove the run's keys.
 const REMOVALS: [&str; 2] = ["UNLINK", "DEL"];
-
-/// The memory of one Redis primary.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Memory {
-    /// The address of the server.
-    pub address: String,
-    /// Its `maxmemory-policy`.
-    pub policy: String,
-    /// The number of keys that it has evicted since its statistics were reset.
-    pub evicted: u64,
-    used: u64,
-    /// Zero means unlimited. Some managed services do not reveal it.
-    limit: Option<u64>,
-}
-
-impl Memory {
-    fn read(address: &str, info: &Info) -> Option<Self> {
-        let number = |name| info.get(name)?.parse().ok();
-        Some(Memory {
-            address: address.to_owned(),
-            policy: info.get("maxmemory_policy").unwrap_or("unknown").to_owned(),
-            evicted: number("evicted_keys")?,
-            used: number("used_memory").unwrap_or(0),
-            limit: number("maxmemory"),
-        })
-    }
-
-    fn warning(&self) -> Option<String> {
-        let Memory { address, policy, used, limit, .. } = self;
-        let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-        let usage = match limit {
-            Some(0) => return None,
-            Some(limit) => format!("{:.1} of {:.1} MiB used", mib(*used), mib(*limit)),
-            None => format!("{:.1} MiB used", mib(*used)),
-        };
-        if policy != "noeviction" {
-            return Some(format!(
-                "{address} evicts keys when it is full (maxmemory-policy {policy}, {usage}), so the run can \
-                 displace other keys or lose its own; prefer a server with the policy noeviction"
-            ));
-        }
-        ((*limit)?.saturating_sub(*used) < MIN_ROOM).then(|| {
-            format!("{address} has little room ({usage}) and refuses the writes of all clients when it is full; raise maxmemory")
-        })
-    }
-}
+/// The probes of these commands have a key, but can pass for a user who may not write.
+const READS: [&str; 7] = ["GET", "EVAL", "SMEMBERS", "LRANGE", "XRANGE", "XPENDING", "WATCH"];
 
 impl Footprint {
-    /// Returns the memory of each Redis primary, or why it is unknown.
-    pub async fn memory(&self) -> Vec<Result<Memory, String>> {
-        let mut keyspace = self.keyspace().await;
-        let Some(primaries) = keyspace.redis() else { return Vec::new() };
-        primaries.forget_failures();
-        let mut all = Vec::new();
-        for address in primaries.addresses() {
-            let memory = match primaries.call(&address, &[command(&["INFO"])], false).await.pop() {
-                Some(Reply::Text(text)) => Ok(Memory::read(&address, &Info(text))),
-                Some(Reply::Error(error)) => Err(format!("{address}: {error}")),
-                _ => Ok(None),
-            };
-            all.push(memory.and_then(|memory| memory.ok_or(format!("{address}: INFO has no evicted_keys"))));
-        }
-        all
-    }
-
     /// Returns what the user should know before the run. `workload` is `None` for a client program, whose
     /// commands are unknown.
-    pub async fn preflight(&self, workload: Option<&str>) -> Vec<String> {
-        let Some(system) = self.servers.system() else { return Vec::new() };
+    ///
+    /// # Errors
+    /// Fails if the workload could write none of its keys.
+    #[doc(hidden)]
+    pub async fn try_commands(&self, workload: Option<&str>) -> Result<Vec<String>, String> {
+        let Some(system) = self.servers.system() else { return Ok(Vec::new()) };
         let mut needed = Vec::new();
         if let Some((redis, workload)) = system.redis().zip(workload) {
             needed = redis.usage.commands(workload);
@@ -141,14 +78,9 @@ impl Footprint {
                  `stormglass clean` will need the run's directory"
             ));
         }
-        let memory = self.memory().await;
-        warnings.extend(memory.iter().flatten().filter_map(Memory::warning));
-        warnings.extend(memory.into_iter().find_map(Result::err).map(|error| {
-            format!("cannot tell whether the server evicts keys ({error}), so an evicted key would count as lost; allow INFO")
-        }));
         if let Some(redis) = system.redis() {
             let mut primaries = Primaries::new(system, &redis.dialer);
-            warnings.extend(forbidden(&mut primaries, &probes, &needed).await);
+            warnings.extend(forbidden(&mut primaries, &probes, &needed, system.prefix()).await?);
         }
         if let Some(etcd) = system.etcd() {
             let (servers, mut asked) = (system.servers(), Vec::new());
@@ -161,17 +93,32 @@ impl Footprint {
                 }
             }
         }
-        warnings
+        Ok(warnings)
     }
 }
 
-/// Runs the probes and returns warnings about the commands that a server withholds.
-async fn forbidden(primaries: &mut Primaries, probes: &[Command], needed: &[&str]) -> Vec<String> {
+/// Runs the probes and returns warnings about the commands that a server withholds. Fails if it forbids all writes.
+async fn forbidden(
+    primaries: &mut Primaries,
+    probes: &[Command],
+    needed: &[&str],
+    prefix: &str,
+) -> Result<Vec<String>, String> {
+    let is_write = |probe: &Command| {
+        !READS.contains(&probe[0].as_str()) && probe.iter().any(|word| word.starts_with(prefix))
+    };
     let mut errors = BTreeMap::new();
+    let mut may_write = needed.is_empty();
     for (index, answer) in primaries.send(probes).await {
-        if let Some(error) = answer.err().filter(|error| is_forbidden(error)) {
-            errors.insert(probes[index][0].as_str(), error);
+        match answer {
+            Err(error) if is_forbidden(&error) => drop(errors.insert(probes[index][0].as_str(), error)),
+            _ => may_write |= probes.get(index).is_some_and(is_write),
         }
+    }
+    if let Some(error) = errors.get("DEL").filter(|_| !may_write) {
+        return Err(format!(
+            "this user may not write keys with the prefix `{prefix}` ({error}); change the ACL or --opt prefix"
+        ));
     }
     let mut warnings = Vec::new();
     let missing: Vec<_> = needed.iter().copied().filter(|name| errors.contains_key(name)).collect();
@@ -186,5 +133,5 @@ async fn forbidden(primaries: &mut Primaries, probes: &[Command], needed: &[&str
     if let [Some(_), Some(error)] = REMOVALS.map(|name| errors.get(name)) {
         warnings.push(format!("the run will not be able to remove its keys ({error}); allow UNLINK or DEL"));
     }
-    warnings
+    Ok(warnings)
 }

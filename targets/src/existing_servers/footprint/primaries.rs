@@ -42,6 +42,10 @@ impl Primaries {
         self.system.topology() == Topology::Cluster
     }
 
+    pub(super) fn is_down(&self, address: &str) -> bool {
+        self.down.contains_key(address)
+    }
+
     pub(super) fn forget_failures(&mut self) {
         self.down.clear();
     }

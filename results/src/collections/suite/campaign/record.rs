@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::RunKey;
 use crate::account::explanation::Explanation;
+use crate::account::room::damage_lines;
 use crate::account::suite_run::SuiteRun;
 use crate::collections::suite::finding::Finding;
 use crate::judgement::failures::Judgement;
@@ -99,6 +100,10 @@ pub struct RunDetails {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub excused_assertion: Option<String>,
+    /// The damage to a user's servers, with its remedy.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub damage: Vec<String>,
     /// What the `[[known]]` tables accept of a run that should have been valid.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -176,6 +181,7 @@ impl RunRecord {
         record.details.untested = !tested.counts_for(Purpose::Tolerance);
         record.details.without_success = tested.operations.unsuccessful();
         record.details.excused_assertion = excused_assertion(results);
+        record.details.damage = damage_lines(results);
         if record.run.exit_code != exit_code::VALID
             || service == ServiceLevel::Low
             || record.has_further_failure()

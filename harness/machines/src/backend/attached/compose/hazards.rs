@@ -18,7 +18,7 @@ const HOST_GATEWAY: &str = "host-gateway";
 const MAX_SOCKET_SEARCH: usize = 200;
 const KERNEL_DIRS: [&str; 3] = ["/dev", "/proc", "/sys"];
 
-/// What a run on containers does only if the user allows it.
+/// What a run on containers or running servers does only if the user allows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Allowance {
     /// Build the images of a Compose project
@@ -39,6 +39,8 @@ pub enum Allowance {
     EngineSocket,
     /// Skew the clocks of running containers or pods; keys that expire do not return
     Clock,
+    /// Let a run fill a running Redis or etcd beyond its maxmemory or quota
+    Overfill,
 }
 
 impl Allowance {
@@ -70,6 +72,7 @@ impl Allowance {
             Allowance::EngineSocket => {
                 "the copy can then change or remove any of your containers and volumes"
             }
+            Allowance::Overfill => "other applications can then lose keys, or be unable to write",
             Allowance::Clock => {
                 "the keys and leases of other applications can then expire, and they do not return"
             }

@@ -1,0 +1,339 @@
+//! Watches the room on each server, records what happens to it, and says when the run must slow down or stop.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use machines::backend::attached::Allowance;
+use machines::interrupt::Interrupt;
+use results::internal::{RoomEvent, size};
+use results::nemesis::events::EvictionEvent;
+use targets::endpoints::Footprint;
+use targets::internal::{Evictions, Gauge, NoReading, Reading, StoreState};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use workloads::Capability;
+
+use super::budget::{AMPLE, Advance, Allowed, Budget};
+use crate::engine::plan::Plan;
+use crate::faults::runner::record_event;
+use crate::recorder::Recorder;
+
+/// The time between readings of a server with little room, of any other, and of one that never stops a run.
+const CLOSE_WATCH: Duration = Duration::from_millis(100);
+const WATCH: Duration = Duration::from_secs(1);
+const LOOSE_WATCH: Duration = Duration::from_secs(5);
+/// A full Redis gets this many close readings to show that other clients make it evict.
+const CACHE_READINGS: usize = 20;
+
+type SharedGauge = Arc<tokio::sync::Mutex<Gauge>>;
+
+/// The room on the servers of a run.
+pub(super) struct Headroom {
+    footprint: Arc<Footprint>,
+    recorder: Arc<Recorder>,
+    clients: u32,
+    time_limit: Duration,
+    may_overfill: bool,
+    /// The policies `volatile-*` evict only such keys.
+    has_expiring_keys: bool,
+    state: Mutex<State>,
+    /// Raised when a server has no room for any further phase.
+    exhausted: Interrupt,
+}
+
+#[derive(Default)]
+struct State {
+    gauges: BTreeMap<String, SharedGauge>,
+    servers: BTreeMap<String, Server>,
+    /// The time limit of the load on the run's clock.
+    load_end: Option<u64>,
+}
+
+struct Server {
+    first: Reading,
+    last: Reading,
+    budget: Option<Budget>,
+    /// Whether it evicts in normal use.
+    is_cache: bool,
+    allowed: Allowed,
+}
+
+impl Server {
+    fn new(first: Reading, is_cache: bool) -> Self {
+        // The first reading is then noted like one with a new limit.
+        let last = Reading { limit: None, ..first.clone() };
+        Server { first, last, budget: None, is_cache, allowed: Allowed::Pace(Duration::ZERO) }
+    }
+
+    fn free(&self) -> u64 {
+        self.last.limit.unwrap_or(0).saturating_sub(self.last.used)
+    }
+}
+
+fn evictions(reading: &Reading) -> Option<&Evictions> {
+    match &reading.store {
+        StoreState::Redis(evictions) => Some(evictions),
+        StoreState::Etcd { .. } => None,
+    }
+}
+
+fn has_alarm(reading: &Reading) -> bool {
+    matches!(reading.store, StoreState::Etcd { has_alarm: true, .. })
+}
+
+impl Headroom {
+    pub(super) fn new(plan: &Plan, footprint: Arc<Footprint>, recorder: Arc<Recorder>) -> Self {
+        let is_lock = |needed: &Capability| matches!(needed, Capability::Lock | Capability::NamedLocks);
+        Headroom {
+            footprint,
+            recorder,
+            clients: plan.concurrency,
+            time_limit: plan.time_limit,
+            may_overfill: plan.may_overfill,
+            has_expiring_keys: plan.client.is_some() || plan.workload.requires().iter().any(is_lock),
+            state: Mutex::default(),
+            exhausted: Interrupt::default(),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the gauges of all servers, also of those that were found during the run.
+    fn gauges(&self) -> BTreeMap<String, SharedGauge> {
+        let known = &mut self.state().gauges;
+        for gauge in self.footprint.gauges() {
+            known.entry(gauge.address().to_owned()).or_insert_with(|| Arc::new(gauge.into()));
+        }
+        known.clone()
+    }
+
+    fn advance(&self) -> Advance {
+        let left = self.state().load_end.map(|end| end.saturating_sub(self.recorder.now()));
+        Advance {
+            operations: self.recorder.counts().ok.load(Relaxed),
+            time_left: left.map_or(self.time_limit, Duration::from_nanos),
+        }
+    }
+
+    /// Measures every server before the first write. Returns a warning, or the reason for a refusal.
+    pub(super) async fn admit(&self) -> Result<Option<String>, String> {
+        let gauges = self.gauges();
+        let looks = join_all(gauges.values().map(|gauge| self.first_look(gauge))).await;
+        let has_reading = looks.iter().any(Result::is_ok);
+        let mut unreadable =
+            gauges.is_empty().then(|| "the servers (only Redis and etcd show it)".to_owned());
+        for (address, look) in gauges.into_keys().zip(looks) {
+            let why = match look {
+                Ok(server) => {
+                    self.refusal(&address, &server).map_or(Ok(()), Err)?;
+                    let reading = server.first.clone();
+                    self.state().servers.insert(address.clone(), server);
+                    self.note(&address, &reading);
+                    match reading.store {
+                        _ if reading.limit.is_some() => continue,
+                        StoreState::Redis(_) => "INFO has no maxmemory".to_owned(),
+                        StoreState::Etcd { .. } => "its client port serves no quota in /metrics".to_owned(),
+                    }
+                }
+                Err(NoReading::Withheld(why)) => why,
+                Err(NoReading::Down(why)) if !has_reading => why,
+                Err(_) => continue,
+            };
+            unreadable.get_or_insert(format!("{address} ({why})"));
+            record_event(&self.recorder, &RoomEvent::Unreadable { server: address });
+        }
+        Ok(unreadable.map(|what| {
+            format!("cannot read the headroom of {what}, so the run cannot stop before a server is full or evicts keys")
+        }))
+    }
+
+    async fn first_look(&self, gauge: &SharedGauge) -> Result<Server, NoReading> {
+        let mut gauge = gauge.lock().await;
+        let first = gauge.read().await?;
+        let Some(before) = evictions(&first).filter(|it| it.are_possible).cloned() else {
+            return Ok(Server::new(first, false));
+        };
+        let is_full = Budget::new(&first, self.clients, self.advance()).is_some_and(|it| it.is_too_small());
+        if is_full && before.keys > 0 && !before.are_usual {
+            for _ in 0..CACHE_READINGS {
+                sleep(CLOSE_WATCH).await;
+                let Ok(later) = gauge.read().await else { break };
+                // Our connections cause evictions too, but we have written nothing.
+                if evictions(&later).is_some_and(|it| it.keys > before.keys && it.writes > before.writes) {
+                    return Ok(Server::new(later, true));
+                }
+            }
+        }
+        Ok(Server::new(first, before.are_usual))
+    }
+
+    fn refusal(&self, address: &str, Server { first, is_cache, .. }: &Server) -> Option<String> {
+        if self.may_overfill || *is_cache {
+            return None;
+        }
+        let offer = Allowance::Overfill.offer();
+        let make_room = "raise --quota-backend-bytes, or compact and defragment it";
+        if has_alarm(first) {
+            return Some(format!(
+                "etcd has a NOSPACE alarm and rejects writes; {make_room}, then run `etcdctl alarm disarm`. {offer}"
+            ));
+        }
+        let budget = Budget::new(first, self.clients, self.advance()).filter(Budget::is_too_small)?;
+        let (limit, harm, remedy) = match evictions(first) {
+            Some(it) if it.are_possible => {
+                ("maxmemory", "evict keys, as even a connection can", "raise maxmemory")
+            }
+            Some(_) => ("maxmemory", "refuse all writes", "raise maxmemory"),
+            None => ("quota", "refuse all writes", make_room),
+        };
+        Some(format!(
+            "{address} uses {} of its {limit} of {}, and this run needs {} free. The run could make it {harm}; \
+             {remedy}. {offer}",
+            size(first.used),
+            size(first.limit?),
+            size(budget.needed)
+        ))
+    }
+
+    /// Reads each server in a task of its own, so that a silent one delays no other.
+    pub(super) async fn watch(self: Arc<Self>) {
+        let mut tasks = JoinSet::new();
+        let mut watched = BTreeMap::new();
+        loop {
+            for (address, gauge) in self.gauges() {
+                let watch = Arc::clone(&self).watch_server(address.clone(), gauge);
+                watched.entry(address).or_insert_with(|| tasks.spawn(watch));
+            }
+            sleep(WATCH).await;
+        }
+    }
+
+    async fn watch_server(self: Arc<Self>, address: String, gauge: SharedGauge) {
+        loop {
+            sleep(self.pause(&address)).await;
+            if let Err(NoReading::Withheld(_)) = self.read(&gauge).await {
+                sleep(LOOSE_WATCH).await;
+            }
+        }
+    }
+
+    fn pause(&self, address: &str) -> Duration {
+        let state = self.state();
+        // A replica can be promoted at any time.
+        let Some(server) = state.servers.get(address) else { return WATCH };
+        match server.allowed {
+            _ if self.may_overfill || server.is_cache || server.budget.is_none() => LOOSE_WATCH,
+            Allowed::Pace(pace) if pace < Duration::from_micros(100) && server.free() > AMPLE => WATCH,
+            _ => CLOSE_WATCH,
+        }
+    }
+
+    async fn read(&self, gauge: &SharedGauge) -> Result<(), NoReading> {
+        let mut gauge = gauge.lock().await;
+        let reading = gauge.read().await?;
+        self.note(gauge.address(), &reading);
+        Ok(())
+    }
+
+    fn note(&self, address: &str, reading: &Reading) {
+        let now = self.advance();
+        let mut state = self.state();
+        let has_cache = state.servers.values().any(|server| server.is_cache);
+        let server = state.servers.entry(address.to_owned()).or_insert_with(|| {
+            // A promoted replica has not evicted yet, but has the data of its former primary.
+            let is_cache =
+                evictions(reading).is_some_and(|it| it.are_possible && (has_cache || it.are_usual));
+            let mut first = reading.clone();
+            if let StoreState::Redis(it) = &mut first.store
+                && it.are_possible
+                && reading.limit != Some(0)
+                && Budget::new(reading, self.clients, now).is_none_or(|budget| budget.is_too_small())
+            {
+                // It may have evicted since its promotion.
+                it.keys = 0;
+            }
+            Server::new(first, is_cache)
+        });
+        let before = std::mem::replace(&mut server.last, reading.clone());
+        if let Some(limit) = reading.limit.filter(|_| reading.limit != before.limit) {
+            server.budget = Budget::new(reading, self.clients, now);
+            let event = RoomEvent::Measured { server: address.to_owned(), used: reading.used, limit };
+            record_event(&self.recorder, &event);
+        }
+        let is_harmed = self.record_harm(address, &before, server);
+        server.allowed = match &server.budget {
+            _ if self.may_overfill || server.allowed == Allowed::Nothing => return,
+            None => Allowed::Pace(Duration::ZERO),
+            Some(budget) if server.is_cache => budget.allows_in_cache(),
+            Some(_) if is_harmed => Allowed::Nothing,
+            Some(budget) => budget.allows(server.free(), now),
+        };
+        if server.allowed == Allowed::Nothing {
+            self.exhausted.raise();
+        }
+    }
+
+    /// Records the evictions or the alarm since the reading `before`, and returns whether there were any.
+    fn record_harm(&self, address: &str, before: &Reading, Server { last, is_cache, .. }: &Server) -> bool {
+        let server = address.to_owned();
+        if has_alarm(last) && !has_alarm(before) {
+            record_event(&self.recorder, &RoomEvent::Alarm { server });
+            return true;
+        }
+        let Some((before, now)) = evictions(before).zip(evictions(last)) else { return false };
+        // A restart resets the counter.
+        let keys = now.keys.checked_sub(before.keys).unwrap_or(now.keys);
+        if keys == 0 {
+            return false;
+        }
+        if self.has_expiring_keys || !now.policy.starts_with("volatile") {
+            record_event(&self.recorder, &EvictionEvent::new(server.clone(), keys));
+        }
+        record_event(&self.recorder, &RoomEvent::Evicted { server, keys, is_cache: *is_cache });
+        true
+    }
+
+    /// Takes the last readings, after the removal of the run's keys.
+    pub(super) async fn conclude(&self) {
+        let gauges = self.gauges();
+        join_all(gauges.values().map(|gauge| self.read(gauge))).await;
+        let revision = |reading: &Reading| match reading.store {
+            StoreState::Etcd { revision, .. } => revision,
+            StoreState::Redis(_) => None,
+        };
+        let growth = |Server { first, last, .. }: &Server| {
+            Some((revision(last)?.checked_sub(revision(first)?)?, last.used.saturating_sub(first.used)))
+        };
+        if let Some((count @ 1.., bytes)) = self.state().servers.values().filter_map(growth).max() {
+            record_event(&self.recorder, &RoomEvent::Revisions { count, bytes });
+        }
+    }
+
+    pub(super) fn begin_load(&self, end: u64) {
+        self.state().load_end = Some(end);
+    }
+
+    /// Returns what the tightest server allows.
+    pub(super) fn allowed(&self) -> Option<Allowed> {
+        self.state().servers.values().map(|server| server.allowed).max()
+    }
+
+    /// Records an event about the tightest server, from its address and its free bytes.
+    pub(super) fn record(&self, event: impl FnOnce(String, u64) -> RoomEvent) {
+        if let Some((address, server)) = self.state().servers.iter().max_by_key(|(_, server)| server.allowed)
+        {
+            record_event(&self.recorder, &event(address.clone(), server.free()));
+        }
+    }
+
+    /// Waits until the whole run must end, and records that.
+    pub(super) async fn exhausted(&self) {
+        self.exhausted.raised().await;
+        self.record(|server, free| RoomEvent::Stopped { server, free, missing_operations: 0 });
+    }
+}

@@ -1,0 +1,131 @@
+//! A run stays within the memory or storage of a shared server.
+
+use serde_json::{Value as Json, json};
+
+use super::cleanup::{await_writes, keys, start};
+use super::shared::command_stats;
+use crate::fixtures::{Etcd, Redis, SYSTEM};
+use crate::program::{Ended, LIMIT, TestDir, finish, stormglass};
+
+const OVERFILL: &str = "-w append -t 200ms --rate 200 --recovery-limit 200ms --allow overfill";
+
+fn run(dir: &TestDir, redis: &Redis, args: &str) -> Ended {
+    finish(dir.run(&format!("redis --endpoint {} {args}", redis.address())))
+}
+
+fn check(dir: &TestDir) -> Ended {
+    finish(stormglass(["check", dir.latest().to_str().unwrap()]))
+}
+
+#[track_caller]
+fn assert_says(output: &str, text: &str) {
+    assert!(Vec::from_iter(output.split_whitespace()).join(" ").contains(text), "no `{text}` in {output}");
+}
+
+#[test]
+fn a_full_redis_is_refused_before_any_write_and_needs_consent() {
+    let Some(redis) = Redis::start(&["--maxmemory", "100kb"]) else { return };
+    let dir = TestDir::new();
+    for policy in ["allkeys-lru", "volatile-lru", "noeviction"] {
+        redis.request(&format!("config set maxmemory-policy {policy}"));
+        assert_says(&run(&dir, &redis, "").with_code(254).stderr, "--allow overfill");
+    }
+    let is_write = |name: &str| ["set", "hset", "hdel", "unlink"].contains(&name);
+    assert_eq!(command_stats(&redis, &["calls", "rejected_calls"], is_write), 0);
+    let ended = run(&dir, &redis, OVERFILL).with_code(2);
+    assert!(ended.stdout.starts_with("Damage: ") && ended.stdout.contains("OOM"), "{}", ended.stdout);
+    assert!(
+        !ended.stderr.contains("may remain") && !ended.stderr.contains("workload needs"),
+        "{}",
+        ended.stderr
+    );
+    assert_eq!(keys(&redis), "");
+}
+
+#[test]
+fn a_full_etcd_gets_its_alarm_only_with_consent_and_keeps_it() {
+    let Some(etcd) = Etcd::start(SYSTEM, &["--quota-backend-bytes=1"]) else { return };
+    let dir = TestDir::new();
+    let run = |args| finish(dir.run(&format!("etcd --endpoint {} {args}", etcd.address())));
+    assert_says(&run("").with_code(254).stderr, "--allow overfill");
+    assert_eq!(etcd.request("alarm list"), "");
+    assert!(run(OVERFILL).with_code(2).stdout.starts_with("Damage: "));
+    assert_says(&check(&dir).with_code(2).stdout, "etcdctl alarm disarm");
+    assert_says(&run("").with_code(254).stderr, "NOSPACE");
+    assert_eq!(etcd.request("get stormglass --prefix"), "");
+}
+
+#[test]
+fn an_acl_that_forbids_all_writes_is_refused_without_warnings() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    for rules in ["~app:* +@all", "~* +@all -@write"] {
+        redis.request(&format!("acl setuser sg reset on >secret {rules}"));
+        let stderr =
+            run(&TestDir::new(), &redis, "--opt user=sg --opt password=secret").with_code(254).stderr;
+        assert!(stderr.contains("--opt prefix") && !stderr.contains("warning"), "{stderr}");
+    }
+}
+
+#[test]
+fn a_stop_for_room_is_unknown_unless_data_was_lost() {
+    for (request, code) in [("ping", 2), ("flushall", 1)] {
+        let Some(redis) = Redis::start(&["--maxmemory", "42mb", "--maxmemory-policy", "allkeys-lru"]) else {
+            return;
+        };
+        let dir = TestDir::new();
+        let mut running = start(&dir, &format!("redis --endpoint {} -w set --rate 200", redis.address()));
+        await_writes(&dir, &mut running);
+        redis.request(request);
+        // Another application takes more than a third of the room, and less than half.
+        redis.request("setrange theirs 16000000 x");
+        assert_says(&running.end_within(LIMIT).with_code(code).stdout, "to leave room on");
+        check(&dir).with_code(code);
+        assert_eq!(keys(&redis), "theirs");
+    }
+}
+
+#[test]
+fn a_cache_in_normal_use_runs_and_its_evictions_are_reported() {
+    let Some(redis) = Redis::start(&["--maxmemory", "4mb", "--maxmemory-policy", "volatile-lru"]) else {
+        return;
+    };
+    let fill = "eval redis.call('setex',redis.call('incr','n'),999,string.rep('x',4000)) 0";
+    redis.request(&format!("-r 2000 {fill}"));
+    let stdout = run(&TestDir::new(), &redis, "-w set -t 300ms --min-operations 50").with_code(0).stdout;
+    assert_says(&stdout, "evicts in normal use, and evicted");
+    assert!(!stdout.contains("Damage"), "{stdout}");
+}
+
+#[test]
+fn the_verdict_follows_from_the_recorded_facts() {
+    let Some(etcd) = Etcd::start(SYSTEM, &[]) else { return };
+    let dir = TestDir::new();
+    let ended =
+        finish(dir.run(&format!("etcd --endpoint {} -w set -t 300ms --min-operations 50", etcd.address())));
+    assert_says(&ended.with_code(0).stdout, "new revisions");
+    let history = dir.history();
+    let stopped =
+        |missing| json!({"what": "stopped", "server": "db", "free": 9, "missing_operations": missing});
+    let evicted = |is_cache| json!({"what": "evicted", "server": "db", "keys": 9, "is_cache": is_cache});
+    for (phase, fact, code, beginning) in [
+        ("load", stopped(0), 2, "? UNKNOWN"),
+        ("heal", stopped(0), 0, "✓ VALID"),
+        ("heal", stopped(1), 2, "? UNKNOWN"),
+        ("heal", evicted(true), 0, "✓ VALID"),
+        ("heal", evicted(false), 0, "Damage: db evicted 9 keys"),
+        ("done", json!({"what": "alarm", "server": "db"}), 0, "Damage: etcd"),
+    ] {
+        let mut events = history.clone();
+        let at = events.iter().position(|event| event["value"]["phase"] == phase).unwrap();
+        let time = &history[at]["time"];
+        events.insert(
+            at,
+            json!({"time": time, "process": "nemesis", "type": "info", "f": "room", "value": fact}),
+        );
+        events.iter_mut().enumerate().for_each(|(index, event)| event["index"] = index.into());
+        let lines = Vec::from_iter(events.iter().map(Json::to_string));
+        std::fs::write(dir.latest().join("history.jsonl"), lines.join("\n") + "\n").unwrap();
+        let stdout = check(&dir).with_code(code).stdout;
+        assert!(stdout.starts_with(beginning), "{fact}: {stdout}");
+    }
+}

@@ -1,0 +1,131 @@
+//! A run that lacked room on a user's server has no verdict, unless it had tested enough or found a violation.
+
+use std::collections::BTreeMap;
+
+use checkers::{CheckResult, History};
+use serde::{Deserialize, Serialize};
+
+use super::recovery;
+use crate::judgement::kind::Gap;
+use crate::record::addresses::Addresses;
+use crate::record::check_results::Recovery;
+use crate::record::nemesis::NemesisLog;
+use crate::record::nemesis::events::phase;
+use crate::record::room::{DAMAGE, RoomEvent};
+use crate::record::run_results::RunResults;
+use crate::record::stored_plan::StoredPlan;
+use crate::record::user_tests::TestEvent;
+use crate::text::words::{duration, size};
+
+pub(crate) const NAME: &str = "headroom";
+/// The errors of a full Redis and a full etcd. Clients see them also where the harness can read no statistics.
+const OUT_OF_MEMORY: &str = "OOM command not allowed";
+const OUT_OF_SPACE: &str = "database space exceeded";
+
+/// What happened to the other users of a server during the run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub(crate) enum Damage {
+    Alarm,
+    OutOfMemory { server: Option<String> },
+    Evicted { server: String, keys: u64 },
+}
+
+impl Damage {
+    pub(crate) fn of(results: &RunResults) -> Vec<Self> {
+        let stored = results.checker(NAME).and_then(|result| result.details.get(DAMAGE));
+        stored.and_then(|list| Vec::deserialize(list).ok()).unwrap_or_default()
+    }
+}
+
+/// What the record of a run says about room.
+#[derive(Default)]
+pub(crate) struct Room {
+    damage: Vec<Damage>,
+    /// Why the run stopped, if that was too early for a verdict.
+    early_stop: Option<String>,
+    /// Whether a full server explains that the system did not recover.
+    prevents_recovery: bool,
+}
+
+impl Room {
+    pub(crate) fn of(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Self {
+        let mut room = Room::default();
+        // The run's own servers may be filled on purpose.
+        if log.marks_of::<RoomEvent>().next().is_none() {
+            return room;
+        }
+        room.note_refused_writes(history, log);
+        let mut evicted: BTreeMap<String, u64> = BTreeMap::new();
+        for (time, event) in RoomEvent::all(log) {
+            match event {
+                RoomEvent::Alarm { .. } => room.note(Damage::Alarm),
+                RoomEvent::Evicted { server, keys, is_cache: false } => {
+                    let sum = evicted.entry(server).or_default();
+                    *sum = sum.saturating_add(keys);
+                }
+                RoomEvent::Stopped { server, free, missing_operations } => {
+                    let load = log.start_of(phase::LOAD).map_or(0, |start| time.saturating_sub(start));
+                    if missing_operations > 0 || !is_enough(load, log, plan) {
+                        room.early_stop.get_or_insert(format!(
+                            "the run stopped after {}, because {server} had only {} of room left",
+                            duration(load),
+                            size(free)
+                        ));
+                    }
+                }
+                _ => {}
+            }
+        }
+        room.damage.extend(evicted.into_iter().map(|(server, keys)| Damage::Evicted { server, keys }));
+        room
+    }
+
+    fn note(&mut self, damage: Damage) {
+        if !self.damage.contains(&damage) {
+            self.damage.push(damage);
+        }
+    }
+
+    fn note_refused_writes(&mut self, history: &History, log: &NemesisLog) {
+        let addresses = Addresses::of(log);
+        let has_failed = recovery::recorded(log).recovered == Some(false);
+        let failed_recovery = log.start_of(phase::RECOVERY).filter(|_| has_failed);
+        for event in history.events().filter(|event| !event.process.is_nemesis()) {
+            let Some(error) = event.error().and_then(|error| error.as_str()) else { continue };
+            if error.contains(OUT_OF_SPACE) {
+                self.note(Damage::Alarm);
+            } else if error.contains(OUT_OF_MEMORY) {
+                self.note(Damage::OutOfMemory {
+                    server: event.node.map(|node| addresses.replace(node.as_str())),
+                });
+            } else {
+                continue;
+            }
+            self.prevents_recovery |= failed_recovery.is_some_and(|start| event.time >= start);
+        }
+    }
+
+    /// A full server is right to refuse writes, so the system is not blamed for that.
+    pub(crate) fn excuse(&self, recovery: Recovery) -> Recovery {
+        if self.prevents_recovery { Recovery { recovered: None, ..recovery } } else { recovery }
+    }
+
+    pub(crate) fn check(&self) -> Option<CheckResult> {
+        let still_full =
+            self.prevents_recovery.then_some("a server was full, and refused writes until the end");
+        let result = match self.early_stop.as_deref().or(still_full) {
+            Some(reason) => Gap::NoRoom.attach(CheckResult::unknown("none", reason)),
+            None if self.damage.is_empty() => return None,
+            None => CheckResult::valid("none"),
+        };
+        Some(result.with(DAMAGE, &self.damage))
+    }
+}
+
+/// Returns whether a load of this length, in ns, can stand for the planned one. The rules on coverage apply too.
+fn is_enough(load: u64, log: &NemesisLog, plan: &StoredPlan) -> bool {
+    let has_half = plan.time_limit_ms.is_some_and(|limit| load / 1_000_000 >= limit / 2);
+    // The load beside a user's tests must last as long as they do.
+    has_half && log.start_of(phase::DONE).is_some() && TestEvent::all(log).is_empty()
+}

@@ -1,0 +1,187 @@
+//! Reads how full a server is. No request here changes anything.
+
+use std::sync::Arc;
+
+use super::Footprint;
+use super::primaries::{Primaries, command};
+use crate::clients::etcd::EtcdClient;
+use crate::clients::redis::Info;
+use crate::clients::resp::Reply;
+use crate::existing_servers::discovery::{System, within};
+
+/// Connections and the first use of a command take memory, so a look at a full Redis can evict this many bytes.
+const EVICTED_BY_LOOKING: u64 = 512 << 10;
+
+/// The memory of a Redis primary, or the database of an etcd member.
+#[derive(Clone, Debug)]
+pub struct Reading {
+    /// The bytes that count toward the limit.
+    pub used: u64,
+    /// The limit in bytes. Zero means unlimited, and `None` that the server does not reveal it.
+    pub limit: Option<u64>,
+    /// What only this product has.
+    pub store: StoreState,
+}
+
+/// The part of a [`Reading`] that depends on the product.
+#[derive(Clone, Debug)]
+pub enum StoreState {
+    /// A Redis primary.
+    Redis(Evictions),
+    /// An etcd member.
+    Etcd {
+        /// The current revision.
+        revision: Option<u64>,
+        /// Whether the cluster has a NOSPACE alarm.
+        has_alarm: bool,
+    },
+}
+
+/// What a Redis does when it is full.
+#[derive(Clone, Debug, Default)]
+pub struct Evictions {
+    /// Its `maxmemory-policy`.
+    pub policy: String,
+    /// The keys that it has evicted since its statistics were reset.
+    pub keys: u64,
+    /// Whether it has keys that its policy can evict.
+    pub are_possible: bool,
+    /// Whether it has evicted more than a lowered `maxmemory` and our own connections explain.
+    pub are_usual: bool,
+    /// Changes with every write.
+    pub writes: u64,
+}
+
+/// Why there is no [`Reading`].
+#[derive(Clone, Debug)]
+pub enum NoReading {
+    /// The server does not answer now.
+    Down(String),
+    /// It does not show its statistics to this user.
+    Withheld(String),
+    /// A Redis replica ignores its limit until it is promoted.
+    Replica,
+}
+
+/// Measures one server, on a connection of its own.
+pub struct Gauge {
+    system: Arc<System>,
+    address: String,
+    redis: Option<Primaries>,
+    /// Before etcd 3.6, the quota is only on the large page of metrics.
+    quota: Option<u64>,
+}
+
+impl Footprint {
+    /// Returns a gauge for each Redis or etcd server that is known so far.
+    #[doc(hidden)]
+    pub fn gauges(&self) -> Vec<Gauge> {
+        let Some(system) = self.servers.system() else { return Vec::new() };
+        let gauge = |address| Gauge {
+            system: Arc::clone(system),
+            address,
+            redis: system.redis().map(|redis| Primaries::new(system, &redis.dialer)),
+            quota: None,
+        };
+        system.servers().into_iter().map(|server| gauge(server.address)).collect()
+    }
+}
+
+impl Gauge {
+    /// Returns the address of the server.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Asks the server.
+    ///
+    /// # Errors
+    /// Says why it has no figures.
+    pub async fn read(&mut self) -> Result<Reading, NoReading> {
+        if let Some(etcd) = self.system.etcd().cloned() {
+            return self.read_etcd(&etcd).await;
+        }
+        let incomplete = || NoReading::Withheld("INFO has no evicted_keys".to_owned());
+        let redis = self.redis.as_mut().ok_or_else(incomplete)?;
+        redis.forget_failures();
+        match redis.call(&self.address, &[command(&["INFO"])], false).await.pop() {
+            Some(Reply::Text(text)) => match Info(text) {
+                info if info.get("role") == Some("slave") => Err(NoReading::Replica),
+                info => of_redis(&info).ok_or_else(incomplete),
+            },
+            Some(Reply::Error(error)) if redis.is_down(&self.address) => Err(NoReading::Down(error)),
+            Some(Reply::Error(error)) => Err(NoReading::Withheld(error)),
+            _ => Err(incomplete()),
+        }
+    }
+
+    async fn read_etcd(&mut self, etcd: &EtcdClient) -> Result<Reading, NoReading> {
+        let member = within(self.system.limit(), etcd.describe(&self.address)).await;
+        let member = member.map_err(|error| NoReading::Down(error.reason))?;
+        let withheld = || NoReading::Withheld("it serves neither its status nor /metrics".to_owned());
+        let used = member.db_size.ok_or_else(withheld)?;
+        self.quota = member.quota.or(self.quota);
+        if self.quota.is_none() {
+            self.quota = etcd.describe_by_http(&self.address).await.quota;
+        }
+        let store = StoreState::Etcd { revision: member.revision, has_alarm: member.is_out_of_space };
+        Ok(Reading { used, limit: self.quota, store })
+    }
+}
+
+fn of_redis(info: &Info) -> Option<Reading> {
+    let number = |name| info.get(name)?.parse::<u64>().ok();
+    let or_zero = |name| number(name).unwrap_or(0);
+    let used = or_zero("used_memory").saturating_sub(or_zero("mem_not_counted_for_evict"));
+    let limit = number("maxmemory");
+    let policy = info.get("maxmemory_policy").unwrap_or("unknown");
+    let evicted = number("evicted_keys")?;
+
+    let keys = in_all_databases(info, "keys=");
+    let bytes_per_key = used.saturating_sub(or_zero("used_memory_startup")).checked_div(keys).unwrap_or(0);
+    let lowered_by = or_zero("used_memory_peak").saturating_sub(limit.unwrap_or(0));
+    // The factor allows for evicted keys that were smaller than the remaining ones.
+    let explained = lowered_by.saturating_mul(2).saturating_add(EVICTED_BY_LOOKING);
+    let evictions = Evictions {
+        policy: policy.to_owned(),
+        keys: evicted,
+        are_possible: policy.starts_with("allkeys")
+            || policy.starts_with("volatile") && in_all_databases(info, "expires=") > 0,
+        are_usual: evicted.saturating_mul(bytes_per_key) > explained,
+        writes: or_zero("rdb_changes_since_last_save"),
+    };
+    Some(Reading { used, limit, store: StoreState::Redis(evictions) })
+}
+
+/// Adds up a count of lines such as `db0:keys=7,expires=2`.
+fn in_all_databases(info: &Info, label: &str) -> u64 {
+    let databases = info.fields().filter(|(name, _)| name.starts_with("db"));
+    let counts = databases.flat_map(|(_, counts)| counts.split(','));
+    counts.filter_map(|count| count.strip_prefix(label)?.parse().ok()).fold(0, u64::saturating_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_evictions_by_writes_show_the_normal_use_of_a_cache() {
+        for (policy, expires, peak, evicted, is_cache) in [
+            ("allkeys-lru", 0, 6_100_000, 3000, true),
+            ("volatile-ttl", 9, 6_100_000, 3000, true),
+            ("volatile-ttl", 0, 6_100_000, 3000, false),
+            ("noeviction", 9, 6_100_000, 3000, false),
+            // The limit was lowered.
+            ("allkeys-lru", 0, 9_000_000, 3000, false),
+            // Clients have only connected.
+            ("allkeys-lru", 0, 6_000_000, 200, false),
+        ] {
+            let info = Info(format!(
+                "used_memory:6000000\nused_memory_startup:1000000\nmaxmemory:6000000\nused_memory_peak:{peak}\n\
+                 maxmemory_policy:{policy}\nevicted_keys:{evicted}\ndb0:keys=5000,expires={expires},avg_ttl=0"
+            ));
+            let StoreState::Redis(found) = of_redis(&info).unwrap().store else { unreachable!() };
+            assert_eq!(found.are_possible && found.are_usual, is_cache, "{}", info.0);
+        }
+    }
+}
