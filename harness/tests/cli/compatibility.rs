@@ -21,12 +21,14 @@ use crate::program::{LIMIT, Running, finish};
 mod hunts;
 mod programs;
 mod projects;
+mod test_protocol;
 mod verdicts;
 
 const FIRST: Release = Release { commit: "2a1217b", suites: &["suite-suite", "suite/suite-suite"] };
 const SECOND: Release = Release { commit: "3f281a2", suites: &["shards/*", "shard?/suite-suite"] };
 const THIRD: Release = Release { commit: "82b6e2b", suites: &["suite-suite"] };
 const FOURTH: Release = Release { commit: "b2c3169", suites: &[] };
+const FIFTH: Release = Release { commit: "61cdbdb", suites: &[] };
 
 #[derive(Clone, Copy)]
 struct Release {
@@ -78,7 +80,7 @@ impl Release {
 
 /// Returns the releases that the binary under test must support.
 fn releases() -> impl Iterator<Item = Release> {
-    let all = [FIRST, SECOND, THIRD, FOURTH];
+    let all = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
     let last = std::env::var("STORMGLASS_RELEASE")
         .map_or(all.len(), |commit| all.iter().position(|it| it.commit == commit).expect("a release"));
     all.into_iter().take(last + 1)

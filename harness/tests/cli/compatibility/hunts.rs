@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value as Json;
 
-use super::{FOURTH, Release, THIRD, command, copy_of, find, releases_with_hunts};
+use super::{FIFTH, FOURTH, Release, THIRD, command, copy_of, find, releases_with_hunts};
 use crate::program::finish;
 
 fn findings(hunt: &Json) -> impl Iterator<Item = &Json> {
@@ -93,5 +93,19 @@ fn known_fingerprints_of_other_failures_than_anomalies_match() {
         let found = finish(command(&copy, &format!("{line} --json"))).with_code(0).json();
         let known = findings(&found).filter(|it| !it["known"].is_null());
         assert!(known.count() >= count, "{line}: {found:#}");
+    }
+}
+
+#[test]
+fn findings_of_scenarios_keep_their_cases_and_fingerprints() {
+    let Some(samples) = FIFTH.supported_samples() else { return };
+    let copy = copy_of(&samples);
+    for fingerprint in ["both-succeeded: stock:order+order", "partial-request: stock:order"] {
+        let (anomaly, _) = fingerprint.split_once(':').unwrap();
+        let folders = find(copy.path(), &format!("hunt/hunt-*/findings/{anomaly}-*"));
+        let folder = folders[0].display();
+        let _ = finish(command(&copy, &format!("suite '{folder}/case.toml' --list"))).with_code(0);
+        let checked = finish(command(&copy, &format!("check '{folder}/run' --json"))).with_code(1).json();
+        assert_eq!(checked["failures"][0]["fingerprint"], fingerprint);
     }
 }

@@ -20,7 +20,8 @@ fn assert_register_is_valid(language: &str, tool: &str) {
     if !is_installed(tool) {
         return skip_missing(tool);
     }
-    for samples in releases_with_hunts().map(Release::samples) {
+    // A release that left the helpers unchanged has no copy of them.
+    for samples in releases_with_hunts().map(Release::samples).filter(|it| it.join("simulated").exists()) {
         let copy = copy_of(&samples.join("simulated").join(language));
         if language == "rust" {
             for manifest in find(copy.path(), "**/Cargo.toml.txt") {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
-use super::{FOURTH, Release, assert_run_is_accepted, command, copy_of, find, releases, stored_runs};
+use super::{FIFTH, FOURTH, Release, assert_run_is_accepted, command, copy_of, find, releases, stored_runs};
 use crate::program::finish;
 
 fn json_in(file: &Path) -> Json {
@@ -39,7 +39,7 @@ fn assert_same_verdict(new: &Json, stored: &Json) {
 
 /// A later release may add fields and reword sentences, and nothing else.
 #[track_caller]
-fn assert_contains(new: &Json, old: &Json) {
+pub fn assert_contains(new: &Json, old: &Json) {
     match old {
         Json::Object(fields) => fields.iter().for_each(|(name, old)| assert_contains(&new[name], old)),
         Json::Array(items) => items.iter().enumerate().for_each(|(at, old)| assert_contains(&new[at], old)),
@@ -110,6 +110,9 @@ fn stored_schedules_are_accepted() {
         let target = match plan["target"].as_str().unwrap() {
             // Only a Docker engine has the nodes of this schedule.
             _ if plan["backend"] == "compose" => return,
+            // One test of a run has no schedule of its own.
+            _ if run.parent().is_some_and(|it| it.ends_with("tests")) => return,
+            "shop" => format!("'{}/scenario-project/shop.toml'", FIFTH.samples().display()),
             "service-project" => format!("'{}/service-project/target.toml'", FOURTH.samples().display()),
             _ if has_shuffle => "raft-kv --backend simulated".to_owned(),
             _ => "raft-kv".to_owned(),
