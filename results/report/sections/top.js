@@ -148,7 +148,7 @@ export function topSection(data) {
 export function damageSection(data) {
   /** @type {string[]} */
   const damage = data.overview.damage;
-  return damage.length ? card("damage", "Damage", "It affects the other users of the servers", damage.map(text => notice("invalid", withCode(text)))) : null;
+  return damage.length ? card("damage", "Your servers", "This affects their other users", damage.map(text => notice("invalid", withCode(text)))) : null;
 }
 
 /** @param {Run} data */

@@ -97,6 +97,23 @@ fn a_cache_in_normal_use_runs_and_its_evictions_are_reported() {
 }
 
 #[test]
+fn a_cache_is_not_driven_to_its_last_evictable_key() {
+    let Some(redis) = Redis::start(&["--maxmemory", "8mb", "--maxmemory-policy", "volatile-lru"]) else {
+        return;
+    };
+    let fill = "eval redis.call('setex',redis.call('incr','n'),999,string.rep('x',4000)) 0";
+    redis.request(&format!("-r 3000 {fill}"));
+    let dir = TestDir::new();
+    let mut running = start(&dir, &format!("redis --endpoint {} -w set --rate 200", redis.address()));
+    await_writes(&dir, &mut running);
+    // Only the last 150 keys still expire.
+    redis.request("-r 2850 eval redis.call('persist',redis.call('incr','m')) 0");
+    assert_says(&running.end_within(LIMIT).with_code(2).stdout, "to leave room on");
+    assert_says(&run(&dir, &redis, "").with_code(254).stderr, "refuse all writes");
+    assert_eq!(redis.request("set theirs 1"), "OK");
+}
+
+#[test]
 fn the_verdict_follows_from_the_recorded_facts() {
     let Some(etcd) = Etcd::start(SYSTEM, &[]) else { return };
     let dir = TestDir::new();

@@ -212,6 +212,7 @@ messages! {
         term as "raftTerm": u64 = (uint64, tag = "6"),
         applied as "raftAppliedIndex": u64 = (uint64, tag = "7"),
         errors: Vec<String> = (string, repeated, tag = "8"),
+        db_size_in_use as "dbSizeInUse": i64 = (int64, tag = "9"),
         learner as "isLearner": bool = (bool, tag = "10"),
         quota as "dbSizeQuota": i64 = (int64, tag = "12"),
     }

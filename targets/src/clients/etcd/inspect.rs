@@ -37,6 +37,7 @@ pub(crate) struct Description {
     pub(crate) leader: Option<bool>,
     pub(crate) learner: bool,
     pub(crate) db_size: Option<u64>,
+    pub(crate) db_size_in_use: Option<u64>,
     /// Zero if the quota is disabled.
     pub(crate) quota: Option<u64>,
     pub(crate) revision: Option<u64>,
@@ -90,6 +91,7 @@ impl EtcdClient {
             version: Some(status.version),
             learner: status.learner,
             db_size: u64::try_from(status.db_size).ok(),
+            db_size_in_use: u64::try_from(status.db_size_in_use).ok().filter(|size| *size > 0),
             // Reported since etcd 3.6.
             quota: u64::try_from(status.quota).ok().filter(|quota| *quota > 0),
             revision: u64::try_from(status.header.revision).ok(),
@@ -107,6 +109,7 @@ impl EtcdClient {
             leader: metric(&metrics, "etcd_server_is_leader").map(|value| value == 1),
             learner: metric(&metrics, "etcd_server_is_learner") == Some(1),
             db_size: metric(&metrics, "etcd_mvcc_db_total_size_in_bytes"),
+            db_size_in_use: metric(&metrics, "etcd_mvcc_db_total_size_in_use_in_bytes"),
             quota: metric(&metrics, "etcd_server_quota_backend_bytes"),
             revision: metric(&metrics, "etcd_debugging_mvcc_current_revision"),
             is_out_of_space: false,

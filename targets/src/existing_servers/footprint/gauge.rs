@@ -11,6 +11,7 @@ use crate::existing_servers::discovery::{System, within};
 
 /// Connections and the first use of a command take memory, so a look at a full Redis can evict this many bytes.
 const EVICTED_BY_LOOKING: u64 = 512 << 10;
+const MAX_REUSE_FACTOR: u64 = 3;
 
 /// The memory of a Redis primary, or the database of an etcd member.
 #[derive(Clone, Debug)]
@@ -48,6 +49,10 @@ pub struct Evictions {
     pub are_possible: bool,
     /// Whether it has evicted more than a lowered `maxmemory` and our own connections explain.
     pub are_usual: bool,
+    /// The keys that are left to evict, if its policy takes only those that expire.
+    pub candidates: Option<u64>,
+    /// The average size of a key with its value.
+    pub bytes_per_key: u64,
     /// Changes with every write.
     pub writes: u64,
 }
@@ -119,14 +124,22 @@ impl Gauge {
         let member = within(self.system.limit(), etcd.describe(&self.address)).await;
         let member = member.map_err(|error| NoReading::Down(error.reason))?;
         let withheld = || NoReading::Withheld("it serves neither its status nor /metrics".to_owned());
-        let used = member.db_size.ok_or_else(withheld)?;
+        let file = member.db_size.ok_or_else(withheld)?;
         self.quota = member.quota.or(self.quota);
         if self.quota.is_none() {
             self.quota = etcd.describe_by_http(&self.address).await.quota;
         }
+        let used = used_of_quota(file, member.db_size_in_use.unwrap_or(file), self.quota.unwrap_or(0));
         let store = StoreState::Etcd { revision: member.revision, has_alarm: member.is_out_of_space };
         Ok(Reading { used, limit: self.quota, store })
     }
+}
+
+/// The quota limits the file, which etcd extends only if none of the pages that a compaction has freed fits. Those
+/// count in proportion to the file's own room, so a run still stops in time if the file grows.
+fn used_of_quota(file: u64, in_use: u64, quota: u64) -> u64 {
+    let reusable = quota.saturating_sub(file).saturating_mul(MAX_REUSE_FACTOR);
+    file.saturating_sub(reusable).max(in_use)
 }
 
 fn of_redis(info: &Info) -> Option<Reading> {
@@ -142,11 +155,13 @@ fn of_redis(info: &Info) -> Option<Reading> {
     let lowered_by = or_zero("used_memory_peak").saturating_sub(limit.unwrap_or(0));
     // The factor allows for evicted keys that were smaller than the remaining ones.
     let explained = lowered_by.saturating_mul(2).saturating_add(EVICTED_BY_LOOKING);
+    let candidates = policy.starts_with("volatile").then(|| in_all_databases(info, "expires="));
     let evictions = Evictions {
+        candidates,
+        bytes_per_key,
         policy: policy.to_owned(),
         keys: evicted,
-        are_possible: policy.starts_with("allkeys")
-            || policy.starts_with("volatile") && in_all_databases(info, "expires=") > 0,
+        are_possible: policy.starts_with("allkeys") || candidates.is_some_and(|keys| keys > 0),
         are_usual: evicted.saturating_mul(bytes_per_key) > explained,
         writes: or_zero("rdb_changes_since_last_save"),
     };
@@ -163,6 +178,14 @@ fn in_all_databases(info: &Info, label: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn compacted_pages_are_room_unless_the_file_is_at_its_quota() {
+        assert_eq!(used_of_quota(50, 5, 100), 5);
+        assert_eq!(used_of_quota(90, 5, 100), 60);
+        assert_eq!(used_of_quota(90, 90, 100), 90);
+        assert_eq!(used_of_quota(100, 5, 100), 100);
+    }
 
     #[test]
     fn only_evictions_by_writes_show_the_normal_use_of_a_cache() {

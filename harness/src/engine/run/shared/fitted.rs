@@ -17,6 +17,8 @@ const SLOWEST: Duration = Duration::from_millis(50);
 const CATCH_UP: u64 = 10_000_000;
 /// A load counts as slowed once it was held back for this long, in ns. Its careful start takes less.
 const NOTABLE_DELAY: u64 = 1_000_000_000;
+/// Other clients take room for a moment too, so the load ends only if it lacks room for this long, in ns.
+const LASTING_LACK: u64 = 2_000_000_000;
 
 /// Slows a load, or ends it, when a server has little room.
 pub(in crate::engine::run) struct Fitted<G> {
@@ -29,6 +31,7 @@ pub(in crate::engine::run) struct Fitted<G> {
     delay: u64,
     /// The time between operations at `--rate`, in ns.
     planned_pace: u64,
+    lacks_room_since: Option<u64>,
     is_over: bool,
 }
 
@@ -44,6 +47,7 @@ impl<G> Fitted<G> {
             next_at: 0,
             delay: 0,
             planned_pace: rate.map_or(0, |rate| (1e9 / rate) as u64),
+            lacks_room_since: None,
             is_over: false,
         }
     }
@@ -52,10 +56,14 @@ impl<G> Fitted<G> {
 impl<G: Generator> Generator for Fitted<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let Some(headroom) = &self.headroom else { return self.load.next(ctx) };
-        let pace = match headroom.allowed() {
+        let allowed = headroom.allowed();
+        let since = self.lacks_room_since.unwrap_or(ctx.time);
+        self.lacks_room_since = (allowed == Some(Allowed::NoLoad)).then_some(since);
+        let pace = match allowed {
             _ if self.is_over => return Next::Done,
             None => 0,
             Some(Allowed::Pace(pace)) => pace.min(SLOWEST).as_nanos() as u64,
+            Some(Allowed::NoLoad) if ctx.time < since + LASTING_LACK => SLOWEST.as_nanos() as u64,
             Some(Allowed::NoLoad | Allowed::Nothing) => {
                 let missing_operations = self.missing_operations;
                 headroom.record(|server, free| RoomEvent::Stopped { server, free, missing_operations });

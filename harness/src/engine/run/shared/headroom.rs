@@ -71,6 +71,19 @@ impl Server {
     fn free(&self) -> u64 {
         self.last.limit.unwrap_or(0).saturating_sub(self.last.used)
     }
+
+    /// Estimates what a cache can take before it has no key left to evict. `None` if it can evict every key.
+    fn room_by_eviction(&self, reading: &Reading) -> Option<u64> {
+        // The run's small keys would lower a later average.
+        let bytes_per_key = evictions(&self.first)?.bytes_per_key;
+        let evictable = evictions(reading)?.candidates?.saturating_mul(bytes_per_key);
+        Some(reading.limit?.saturating_sub(reading.used).saturating_add(evictable))
+    }
+
+    fn runs_out_of_evictable_keys(&self) -> bool {
+        let rooms = self.room_by_eviction(&self.first).zip(self.room_by_eviction(&self.last));
+        rooms.is_some_and(|(first, last)| last < AMPLE.min(first / 3))
+    }
 }
 
 fn evictions(reading: &Reading) -> Option<&Evictions> {
@@ -172,20 +185,25 @@ impl Headroom {
         Ok(Server::new(first, before.are_usual))
     }
 
-    fn refusal(&self, address: &str, Server { first, is_cache, .. }: &Server) -> Option<String> {
-        if self.may_overfill || *is_cache {
+    fn refusal(&self, address: &str, server: &Server) -> Option<String> {
+        let first = &server.first;
+        if self.may_overfill {
             return None;
         }
         let offer = Allowance::Overfill.offer();
         let make_room = "raise --quota-backend-bytes, or compact and defragment it";
         if has_alarm(first) {
             return Some(format!(
-                "etcd has a NOSPACE alarm and rejects writes; {make_room}, then run `etcdctl alarm disarm`. {offer}"
+                "etcd has a NOSPACE alarm and rejects writes; {make_room}, then run `etcdctl alarm disarm`"
             ));
         }
         let budget = Budget::new(first, self.clients, self.advance()).filter(Budget::is_too_small)?;
+        let can_make_room = server.room_by_eviction(first).is_none_or(|room| room >= budget.needed);
+        if server.is_cache && can_make_room {
+            return None;
+        }
         let (limit, harm, remedy) = match evictions(first) {
-            Some(it) if it.are_possible => {
+            Some(it) if it.are_possible && can_make_room => {
                 ("maxmemory", "evict keys, as even a connection can", "raise maxmemory")
             }
             Some(_) => ("maxmemory", "refuse all writes", "raise maxmemory"),
@@ -227,7 +245,10 @@ impl Headroom {
         // A replica can be promoted at any time.
         let Some(server) = state.servers.get(address) else { return WATCH };
         match server.allowed {
-            _ if self.may_overfill || server.is_cache || server.budget.is_none() => LOOSE_WATCH,
+            _ if self.may_overfill || server.budget.is_none() => LOOSE_WATCH,
+            _ if server.is_cache && server.room_by_eviction(&server.last).is_none_or(|room| room > AMPLE) => {
+                LOOSE_WATCH
+            }
             Allowed::Pace(pace) if pace < Duration::from_micros(100) && server.free() > AMPLE => WATCH,
             _ => CLOSE_WATCH,
         }
@@ -269,6 +290,7 @@ impl Headroom {
         server.allowed = match &server.budget {
             _ if self.may_overfill || server.allowed == Allowed::Nothing => return,
             None => Allowed::Pace(Duration::ZERO),
+            Some(_) if server.is_cache && server.runs_out_of_evictable_keys() => Allowed::Nothing,
             Some(budget) if server.is_cache => budget.allows_in_cache(),
             Some(_) if is_harmed => Allowed::Nothing,
             Some(budget) => budget.allows(server.free(), now),
