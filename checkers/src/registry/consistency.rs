@@ -69,18 +69,3 @@ pub const TRANSACTION_CONSISTENCY: &[Listed] = &[
     },
     Listed { name: "strict-serializable", summary: "serializable, in an order that respects real time" },
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::registry::isolation_by_name;
-    use crate::transactions::history::Holds;
-    use crate::transactions::isolation::Level;
-
-    #[test]
-    fn every_level_is_listed() {
-        let listed: Vec<&str> = TRANSACTION_CONSISTENCY.iter().map(|listed| listed.name).collect();
-        assert_eq!(listed, Level::all().map(Level::name).collect::<Vec<_>>());
-        assert!(listed.iter().all(|level| isolation_by_name(level, Holds::Lists).is_some()));
-    }
-}

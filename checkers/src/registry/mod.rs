@@ -59,6 +59,7 @@ const ELSEWHERE: &[(&str, Guarantee)] = &[
     ("run", Guarantee::Nothing),
     ("servers", Guarantee::Nothing),
     ("clients", Guarantee::Nothing),
+    ("headroom", Guarantee::Nothing),
     ("harness", Guarantee::Nothing),
     ("deletes", Guarantee::Nothing),
 ];
@@ -116,46 +117,4 @@ pub fn per_key_cas_register(failed_cas: FailedCas) -> Box<dyn Checker> {
 /// Returns a checker for the named isolation level, or `None` if it is not in [`Level::all`].
 pub fn isolation_by_name(level: &str, holds: Holds) -> Option<Box<dyn Checker>> {
     Some(Box::new(Isolation::new(Level::by_name(level)?, holds)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::checking::model::Model;
-
-    #[test]
-    fn only_keyed_entries_accept_keys() {
-        assert!(["kv", "lock-waits", "per-key-set"].into_iter().all(accepts_keys));
-        assert!(!["register", "set", "semaphore-3", "no-such"].into_iter().any(accepts_keys));
-    }
-
-    #[test]
-    fn a_checker_and_its_wrappers_agree_with_its_entry() {
-        for name in CHECKERS.iter().flat_map(|it| [it.name.to_owned(), format!("per-key-{}", it.name)]) {
-            let Some(checker) = checker_by_name(&name) else { continue };
-            let facts = Facts::by_name(&name);
-            assert_eq!(Facts::of(checker.as_ref()), facts, "{name}");
-            let composed = crate::invariants::Composition::new("all").with_named("one", checker);
-            assert_eq!(composed.needs_the_end(), facts.undone_by == UndoneBy::Anything, "{name}");
-        }
-    }
-
-    #[test]
-    fn listed_names_resolve() {
-        for listed in MODELS {
-            assert!(linearizable_by_name(listed.name).is_some(), "{}", listed.name);
-            let lifted = format!("per-key-{}", listed.name.trim_start_matches("per-key-"));
-            for name in [listed.name, &lifted] {
-                assert_eq!(model_by_name(name).unwrap().name(), name);
-            }
-        }
-        let with_model = ["linearizable", "sequential", "sequential-per-key"];
-        let alone = CHECKERS.iter().filter(|listed| !with_model.contains(&listed.name));
-        for listed in alone {
-            assert_eq!(checker_by_name(listed.name).unwrap().name(), listed.name);
-        }
-        assert!(linearizable_by_name("queue").is_none() && checker_by_name("no-such").is_none());
-        assert_eq!(checker_by_name("per-key-bank").unwrap().name(), "per-key-bank");
-        assert!(checker_by_name("per-key-per-key-bank").is_none() && checker_by_name("per-key-").is_none());
-    }
 }

@@ -36,6 +36,7 @@ mod plain_stores;
 mod predicate_oracle;
 mod readers;
 mod recording;
+mod registry;
 mod revisions;
 mod samples;
 mod scenario_history;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use checkers::linearizability::{Answer, check_operations};
 use checkers::model::Call;
-use checkers::models::{LockModel, Register};
+use checkers::models::{AnyModel, LockModel, Register};
 use checkers::{
     Budget, Checker, Event, EventType, History, HistoryProblem, Linearizability, OpStatus, Process, Recorder,
     TypedRecorder, Verdict,
@@ -136,7 +136,8 @@ fn merge_orders_threads_exactly_where_their_times_differ() {
                 }
             }
         }
-        let for_lock = History::merge(events, &Linearizability::new(LockModel { owned: true }));
+        let for_lock =
+            History::merge(events, &Linearizability::new(AnyModel::new(LockModel { owned: true })));
         assert_eq!(for_lock.is_ok(), is_exact, "seed {seed}");
         renumbered += usize::from(!is_exact);
     }

@@ -1,7 +1,7 @@
 //! Tests the revision replay against brute force, against the general search, and on long histories.
 
 use checkers::linearizability::shrink;
-use checkers::models::VersionedKv;
+use checkers::models::{AnyModel, VersionedKv};
 use checkers::{Budget, Checker, Event, EventType, History, Linearizability, Process, Value, Verdict};
 
 use crate::etcd_store::{Bug, Traffic, simulate_etcd};
@@ -26,7 +26,8 @@ fn replay_agrees_with_brute_force() {
     let mut replayed = [0; 3];
     for seed in 0..cases(3_000) {
         let history = small(&mut Random(seed), &VERSIONED_KV, 7);
-        let result = Linearizability::new(VersionedKv).check(&padded(&history), &Budget::default());
+        let result =
+            Linearizability::new(AnyModel::new(VersionedKv)).check(&padded(&history), &Budget::default());
         let expected = if linearizable(&VERSIONED_KV, &history) { Verdict::Valid } else { Verdict::Invalid };
         assert_eq!(by_definition(&result), expected, "{seed}: {}\n{}", result.reason, lines(&history));
         replayed[expected as usize] += usize::from(result.algorithm == REPLAY);
@@ -51,8 +52,10 @@ fn replay_agrees_with_search_on_indeterminate_operations() {
             Event { event_type: if fails { EventType::Fail } else { event.event_type }, ..event.to_event() }
         });
         let history = History::new(events).unwrap();
-        let result = Linearizability::new(VersionedKv).check(&history, &Budget::default());
-        let expected = Linearizability::new(VersionedKv).general_only().check(&history, &Budget::default());
+        let result = Linearizability::new(AnyModel::new(VersionedKv)).check(&history, &Budget::default());
+        let expected = Linearizability::new(AnyModel::new(VersionedKv))
+            .general_only()
+            .check(&history, &Budget::default());
         assert_eq!(result.verdict, expected.verdict, "{seed}: {}\n{}", result.reason, lines(&history));
         replayed[by_definition(&result) as usize] += usize::from(result.algorithm == REPLAY);
     }
@@ -67,14 +70,15 @@ fn one_unanswered_put_fills_one_gap() {
         let text = format!("1 :invoke :put [1 7]\n2 :invoke :put [{other_key} 8]\n")
             + &[2, 4, 6].map(put).concat()
             + "0 :invoke :get 2\n0 :ok :get [2 nil]";
-        let result = Linearizability::new(VersionedKv).check(&padded(&history(&text)), &Budget::default());
+        let result = Linearizability::new(AnyModel::new(VersionedKv))
+            .check(&padded(&history(&text)), &Budget::default());
         assert_eq!((result.verdict, &*result.algorithm), (expected, REPLAY));
     }
 }
 
 #[test]
 fn long_histories_are_decided_in_few_steps() {
-    let checker = Linearizability::new(VersionedKv);
+    let checker = Linearizability::new(AnyModel::new(VersionedKv));
     let budget = Budget { max_steps: 200_000, max_bytes: 100 << 20, ..Budget::default() };
     let local =
         [Bug::StaleRead, Bug::IgnoredComparison, Bug::RefusedComparison, Bug::RepeatedRevision].map(Some);

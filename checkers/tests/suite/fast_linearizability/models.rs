@@ -3,7 +3,7 @@
 use checkers::fast_linearizability::fifo_queue::QueueAction;
 use checkers::fast_linearizability::set::SetAction;
 use checkers::model::Model;
-use checkers::models::{Counter, FencedLock, FifoQueue, Mutex, Set, UnorderedQueue};
+use checkers::models::{AnyModel, Counter, FencedLock, FifoQueue, Mutex, Set, UnorderedQueue};
 use checkers::{Budget, Checker, Event, EventType, History, Linearizability, Process, Value, Verdict};
 
 use super::sets::Grow;
@@ -30,7 +30,9 @@ fn history<O>(ops: &[Op<O>], record: impl Fn(&O) -> Recorded) -> History {
 
 /// Asserts that the verdicts agree, that both occur, and that the specialized checker decides most
 /// histories.
-fn agree<M: Model + Clone>(model: M, histories: impl Iterator<Item = History>) {
+fn agree(model: impl Model + 'static, histories: impl Iterator<Item = History>) {
+    // As in the registry. A search for each type of model would take ten seconds to compile.
+    let model = AnyModel::new(model);
     let (mut special, mut valid, mut invalid) = (0, 0, 0);
     for history in histories {
         let checker = Linearizability::new(model.clone());
