@@ -106,9 +106,11 @@ fn a_cache_is_not_driven_to_its_last_evictable_key() {
     let dir = TestDir::new();
     let mut running = start(&dir, &format!("redis --endpoint {} -w set --rate 200", redis.address()));
     await_writes(&dir, &mut running);
-    // Only the last 150 keys still expire.
-    redis.request("-r 2850 eval redis.call('persist',redis.call('incr','m')) 0");
+    // Only the last 40 keys still expire.
+    redis.request("-r 2960 eval redis.call('persist',redis.call('incr','m')) 0");
     assert_says(&running.end_within(LIMIT).with_code(2).stdout, "to leave room on");
+    // At the average size of all keys, these would seem to be much room.
+    redis.request("-r 1000 eval redis.call('setex',redis.call('incr','n'),999,'x') 0");
     assert_says(&run(&dir, &redis, "").with_code(254).stderr, "refuse all writes");
     assert_eq!(redis.request("set theirs 1"), "OK");
 }

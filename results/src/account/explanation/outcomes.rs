@@ -352,7 +352,7 @@ fn unknown(record: &Record<'_>) -> Explanation {
         }
         Some(room::NAME) => (
             "No verdict: a server had too little room",
-            Some("Give the server more room, or run again with a lower --rate or a shorter --time-limit"),
+            Some("Give the server more room before you run again"),
         ),
         Some("service") => ("No verdict: too few operations succeeded", Some(MORE_LOAD)),
         Some(LIMITS) if Measurement::all(results).iter().all(|it| it.status != LimitStatus::Stalled) => {

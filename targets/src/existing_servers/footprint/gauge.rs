@@ -12,6 +12,8 @@ use crate::existing_servers::discovery::{System, within};
 /// Connections and the first use of a command take memory, so a look at a full Redis can evict this many bytes.
 const EVICTED_BY_LOOKING: u64 = 512 << 10;
 const MAX_REUSE_FACTOR: u64 = 3;
+const SAMPLED_KEYS: usize = 100;
+const SMALLEST_KEY_BYTES: u64 = 64;
 
 /// The memory of a Redis primary, or the database of an etcd member.
 #[derive(Clone, Debug)]
@@ -118,6 +120,25 @@ impl Gauge {
             Some(Reply::Error(error)) => Err(NoReading::Withheld(error)),
             _ => Err(incomplete()),
         }
+    }
+
+    /// Estimates the average bytes of a Redis key that expires, from a sample. It reads no value. Returns `None` if
+    /// the server does not allow that.
+    pub async fn size_of_expiring_keys(&mut self) -> Option<u64> {
+        let redis = self.redis.as_mut()?;
+        let keys = redis.call(&self.address, &vec![command(&["RANDOMKEY"]); SAMPLED_KEYS], false).await;
+        let about = |key| [command(&["PTTL", key]), command(&["MEMORY", "USAGE", key])];
+        let questions = Vec::from_iter(keys.iter().filter_map(Reply::as_text).flat_map(about));
+        let answers = redis.call(&self.address, &questions, false).await;
+        let sample =
+            Vec::from_iter(answers.chunks_exact(2).filter_map(|it| it[0].as_int().zip(it[1].as_int())));
+        if sample.is_empty() {
+            return None;
+        }
+        let expiring = sample.iter().filter(|(time_to_live, _)| *time_to_live >= 0);
+        let sizes = Vec::from_iter(expiring.map(|(_, bytes)| bytes.unsigned_abs()));
+        let total = sizes.iter().copied().fold(0, u64::saturating_add);
+        Some(total.checked_div(sizes.len() as u64).unwrap_or(SMALLEST_KEY_BYTES))
     }
 
     async fn read_etcd(&mut self, etcd: &EtcdClient) -> Result<Reading, NoReading> {

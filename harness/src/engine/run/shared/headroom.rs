@@ -167,6 +167,19 @@ impl Headroom {
 
     async fn first_look(&self, gauge: &SharedGauge) -> Result<Server, NoReading> {
         let mut gauge = gauge.lock().await;
+        let mut server = self.classify(&mut gauge).await?;
+        // Small keys that expire can lie beside large ones that do not.
+        if let StoreState::Redis(evictions) = &mut server.first.store
+            && server.is_cache
+            && evictions.candidates.is_some()
+            && let Some(bytes) = gauge.size_of_expiring_keys().await
+        {
+            evictions.bytes_per_key = bytes;
+        }
+        Ok(server)
+    }
+
+    async fn classify(&self, gauge: &mut Gauge) -> Result<Server, NoReading> {
         let first = gauge.read().await?;
         let Some(before) = evictions(&first).filter(|it| it.are_possible).cloned() else {
             return Ok(Server::new(first, false));
