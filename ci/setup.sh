@@ -2,6 +2,10 @@
 # Installs what building and testing need from Debian's packages. Can be run again; installs
 # nothing that is there. Needs root, or sudo, only when something is missing.
 set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=/dev/null
+. ci/tests/tools.sh
+require_rust
 
 missing=()
 # want PROGRAM PACKAGE…: asks for the packages if there is no such program.
@@ -17,8 +21,11 @@ want npm nodejs npm
 /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 # The report is tested in a real browser.
 want chromium chromium fonts-dejavu-core
+want chromium-headless-shell chromium-headless-shell
 # Systems that clocks, disks and clients are tried on.
 want redis-server redis-server
+# Runs the test that the README shows.
+want pytest python3-pytest
 want socat socat
 /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3-redis)
 /usr/bin/python3 -c 'import psycopg2' 2>/dev/null || missing+=(python3-psycopg2)
@@ -56,7 +63,6 @@ want ps procps
 if [ "${1:-}" = --languages ]; then
     want go golang-go
     want javac default-jdk-headless
-    want pytest python3-pytest
     want protoc protobuf-compiler
     [ -d /usr/share/gocode/src/go.etcd.io/etcd/raft ] || missing+=(golang-etcd-server-dev)
 fi
@@ -82,11 +88,9 @@ if [ "${1:-}" = --arm64 ]; then
     want cpio cpio
     want jq jq
 fi
+# Only ci/platforms/bare-debian needs this.
+[ "${1:-}" != --debootstrap ] || want debootstrap debootstrap
 
-if ! command -v cargo >/dev/null; then
-    echo "setup: cargo is missing; install Rust 1.95 or later with rustup, then run this again" >&2
-    exit 1
-fi
 if [ ${#missing[@]} -gt 0 ]; then
     as_root=()
     [ "$(id -u)" -eq 0 ] || as_root=(sudo)
@@ -101,4 +105,7 @@ if [ ${#missing[@]} -gt 0 ]; then
     fi
     DEBIAN_FRONTEND=noninteractive "${as_root[@]}" apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 fi
+has_version node "$OLDEST_NODE" || ci/servers node
+require_node
+require_python
 echo "setup: ready"

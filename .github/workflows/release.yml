@@ -82,7 +82,7 @@ jobs:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 10
+    timeout-minutes: 20
     steps:
       - uses: actions/checkout@v7
       - uses: actions/download-artifact@v8
@@ -91,7 +91,7 @@ jobs:
           path: dist
       - name: Check that the wheel has a static binary
         run: ls dist/stormglass-*manylinux*musllinux*.whl
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server python3-venv
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server python3-venv golang-go
       # Unlike the Debian package, these packages cannot install an AppArmor profile.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: ci/packages/try dist

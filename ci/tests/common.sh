@@ -1,8 +1,16 @@
 # shellcheck shell=bash
 # What ci/quick-test and ci/test share. Both read this file at the repository's root.
 
+# shellcheck source=/dev/null
+. ci/tests/tools.sh
+require_rust
+
 # The runs of tests fail on purpose, and do not belong in a job summary.
 unset GITHUB_STEP_SUMMARY
+# The tests start Python thousands of times, and the shim of a version manager takes longer than Python itself.
+if [[ $(command -v python3) == */shims/* ]]; then
+    PATH=$(dirname "$(python3 -c 'import sys; print(sys.executable)')"):$PATH
+fi
 # Most tests wait for servers.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) + 1))}
 
@@ -15,4 +23,5 @@ export SSH_TESTS=ssh::user_config::
 
 # Every call selects the whole workspace. With other packages, the features could differ, and libraries would be
 # built twice.
-run_tests() { cargo test --workspace --locked --no-fail-fast "$@"; }
+# Tests send signals, which a process inherits as ignored from `nohup` or from a background job.
+run_tests() { env --default-signal cargo test --workspace --locked --no-fail-fast "$@"; }

@@ -10,7 +10,15 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
-from .machine import CONTAINERS, MACHINE, SYSTEM_PATH, TIMEOUT_SECONDS, Failure, Package, run
+from .machine import (
+    CONTAINERS,
+    MACHINE,
+    SYSTEM_PATH,
+    TIMEOUT_SECONDS,
+    Failure,
+    Package,
+    run,
+)
 
 SCRIPTS = CONTAINERS / "stand-in-scripts"
 # As in Debian, these directories are links into /usr.
