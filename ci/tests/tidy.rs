@@ -129,6 +129,15 @@ fn sources() -> Vec<(PathBuf, String)> {
 }
 
 #[test]
+fn crates_without_debug_assertions_have_none() {
+    for (path, text) in sources() {
+        let are_off = path.starts_with("harness/src") || path.starts_with("targets/src");
+        let has_one = ["debug_assert!", "debug_assert_"].iter().any(|name| text.contains(name));
+        assert!(!(are_off && has_one), "Cargo.toml turns them off in {}; use `assert!`", path.display());
+    }
+}
+
+#[test]
 fn crates_depend_only_on_lower_layers() {
     let metadata = metadata();
     let allowed: BTreeMap<&str, BTreeSet<&str>> =

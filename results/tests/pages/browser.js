@@ -10,7 +10,8 @@ import {chromium} from "playwright-core";
 let browser;
 
 export function launchOptions() {
-  const search = "command -v chromium || command -v chromium-browser || command -v google-chrome";
+  // The shell has the same engine, and opens a page without building a browser's window.
+  const search = "command -v chromium-headless-shell || command -v chromium || command -v chromium-browser || command -v google-chrome";
   const executablePath = process.env.STORMGLASS_BROWSER ?? execFileSync("sh", ["-c", search], {encoding: "utf8"}).trim();
   return {executablePath, args: ["--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]};
 }
