@@ -20,6 +20,23 @@ const NOTABLE_DELAY: u64 = 1_000_000_000;
 /// Other clients take room for a moment too, so the load ends only if it lacks room for this long, in ns.
 const LASTING_LACK: u64 = 2_000_000_000;
 
+/// Tells a lasting lack of room from a short peak.
+#[derive(Default)]
+struct Lack {
+    since: Option<u64>,
+}
+
+impl Lack {
+    fn note(&mut self, allowed: Option<Allowed>, now: u64) {
+        let since = self.since.unwrap_or(now);
+        self.since = (allowed == Some(Allowed::NoLoad)).then_some(since);
+    }
+
+    fn has_lasted(&self, now: u64) -> bool {
+        self.since.is_some_and(|since| now >= since + LASTING_LACK)
+    }
+}
+
 /// Slows a load, or ends it, when a server has little room.
 pub(in crate::engine::run) struct Fitted<G> {
     load: G,
@@ -31,7 +48,7 @@ pub(in crate::engine::run) struct Fitted<G> {
     delay: u64,
     /// The time between operations at `--rate`, in ns.
     planned_pace: u64,
-    lacks_room_since: Option<u64>,
+    lack: Lack,
     is_over: bool,
 }
 
@@ -47,7 +64,7 @@ impl<G> Fitted<G> {
             next_at: 0,
             delay: 0,
             planned_pace: rate.map_or(0, |rate| (1e9 / rate) as u64),
-            lacks_room_since: None,
+            lack: Lack::default(),
             is_over: false,
         }
     }
@@ -57,13 +74,12 @@ impl<G: Generator> Generator for Fitted<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let Some(headroom) = &self.headroom else { return self.load.next(ctx) };
         let allowed = headroom.allowed();
-        let since = self.lacks_room_since.unwrap_or(ctx.time);
-        self.lacks_room_since = (allowed == Some(Allowed::NoLoad)).then_some(since);
+        self.lack.note(allowed, ctx.time);
         let pace = match allowed {
             _ if self.is_over => return Next::Done,
             None => 0,
             Some(Allowed::Pace(pace)) => pace.min(SLOWEST).as_nanos() as u64,
-            Some(Allowed::NoLoad) if ctx.time < since + LASTING_LACK => SLOWEST.as_nanos() as u64,
+            Some(Allowed::NoLoad) if !self.lack.has_lasted(ctx.time) => SLOWEST.as_nanos() as u64,
             Some(Allowed::NoLoad | Allowed::Nothing) => {
                 let missing_operations = self.missing_operations;
                 headroom.record(|server, free| RoomEvent::Stopped { server, free, missing_operations });
@@ -92,5 +108,27 @@ impl<G: Generator> Generator for Fitted<G> {
     fn update(&mut self, thread: Thread, event: &Event) {
         self.missing_operations = self.missing_operations.saturating_sub(u64::from(!event.is_invoke()));
         self.load.update(thread, event);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_peaks_do_not_add_up_to_a_lasting_lack() {
+        let mut lack = Lack::default();
+        for (millisecond, allowed, has_lasted) in [
+            (0, Allowed::NoLoad, false),
+            (1900, Allowed::NoLoad, false),
+            (2000, Allowed::Pace(Duration::ZERO), false),
+            (2100, Allowed::NoLoad, false),
+            (4000, Allowed::NoLoad, false),
+            (4100, Allowed::NoLoad, true),
+        ] {
+            let now = millisecond * 1_000_000;
+            lack.note(Some(allowed), now);
+            assert_eq!(lack.has_lasted(now), has_lasted, "at {millisecond} ms");
+        }
     }
 }
