@@ -130,9 +130,13 @@ fn expired_jwt_is_renewed() {
 fn clients_share_one_login_that_outlasts_their_timeouts() {
     // At this cost, a login takes several times as long as an operation may.
     let Some(mut etcd) = Etcd::start(NEW, &["--bcrypt-cost=12"]) else { return };
-    enable_auth(&mut etcd);
     let mut run = Run::start(&etcd, "-t 60s -c 10 --op-timeout 100ms --opt user=root --opt password=secret");
     run.await_next("a success", is_ok);
+    // The first contact is not repeated, so on a busy machine it must not need such a login.
+    let logins = calls(&etcd, "Authenticate");
+    enable_auth(&mut etcd);
+    eventually("the first login", || calls(&etcd, "Authenticate") > logins);
+    run.await_next("a success after the login", is_ok);
     // A client that ran while authentication is off would log in once more.
     run.process.signal(Signal::SIGSTOP);
     // This discards all simple tokens, as their expiry does.
