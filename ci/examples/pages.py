@@ -3,6 +3,8 @@
 A command must exit with the code of its trailing comment, such as `# exits with 1`, or with 0 if it has none. Commands
 run as written and only once, as a reader runs them. A block with output runs completely, and must show its verdict.
 Of the other blocks, only the `stormglass` commands run, with the servers and files that they assume.
+
+The argument is one page, or `--list`, which prints the pages that have such commands.
 """
 
 import os
@@ -10,6 +12,7 @@ import re
 import shutil
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,7 +20,7 @@ import hosts
 import manual
 import outputs
 import shell
-from manual import ROOT, Command, File, Output, PageError
+from manual import ROOT, Command, File, Output, PageError, Script
 
 SAMPLE = "stormglass run raft-kv --nodes 3 --faults none --rate 100 --time-limit 1s"
 STALE_READ = (
@@ -81,7 +84,8 @@ def run_page(page: Path, folder: Path) -> Iterator[bool]:
                 bash.write(step)
                 continue
             for command in step.commands:
-                passed = True
+                began = time.monotonic()
+                problem = ""
                 try:
                     if step.output:
                         run_sample(bash, command, step.output if command is step.commands[-1] else None)
@@ -90,26 +94,44 @@ def run_page(page: Path, folder: Path) -> Iterator[bool]:
                     else:
                         continue
                 except PageError as error:
-                    print(error)
-                    passed = False
-                print("ok    " if passed else "FAILED", f"{page.name}: {command.text}", flush=True)
-                yield passed
+                    problem = f"\n{error}"
+                result = "FAILED" if problem else "ok"
+                seconds = time.monotonic() - began
+                # One write, because other pages print at the same time.
+                sys.stdout.write(f"{result:6} {seconds:3.0f} s  {page.relative_to(ROOT)}: {command.text}{problem}\n")
+                sys.stdout.flush()
+                yield not problem
                 if bash.is_stuck:
                     return
 
 
+def count_commands(page: Path) -> int:
+    scripts = [step for step in manual.steps(page.read_text()) if isinstance(step, Script)]
+    return sum(bool(script.output) or is_runnable(it.text) for script in scripts for it in script.commands)
+
+
+def list_pages() -> None:
+    """Begins with the longest pages, so that none runs alone at the end."""
+    counts = {page: count_commands(page) for page in manual.pages()}
+    for page in sorted(counts, key=lambda page: -counts[page]):
+        if counts[page]:
+            print(page.relative_to(ROOT))
+
+
 def main() -> int:
+    [argument] = sys.argv[1:]
+    if argument == "--list":
+        list_pages()
+        return 0
     if "STORMGLASS_ISOLATED" not in os.environ:
         sys.exit("examples: start ci/examples/run, which keeps the commands away from real hosts")
     hosts.prepare()
     os.environ.update(NODE_PATH=f"{ROOT}/ci/linters/node_modules")
     os.environ.update(REDIS_PASSWORD=hosts.PASSWORD, STAGING_PASSWORD=hosts.PASSWORD)
     os.environ.update(ETCDCTL_ENDPOINTS=f"{hosts.ETCD}:2379")
-    results: list[bool] = []
-    for page in [ROOT / name for name in sys.argv[1:]] or manual.pages():
-        with tempfile.TemporaryDirectory(dir=hosts.HOME) as folder:
-            results += run_page(page, Path(folder))
-    print(f"examples: {sum(results)} of {len(results)} commands passed")
+    with tempfile.TemporaryDirectory(dir=hosts.HOME) as folder:
+        results = list(run_page(ROOT / argument, Path(folder)))
+    print(f"examples: {argument}: {sum(results)} of {len(results)} commands passed")
     return 0 if results and all(results) else 1
 
 
