@@ -40,7 +40,7 @@ needs = { program = "false" }
 
 [stages]
 first = { about = "skips", needs = ["program"], run = ["echo began; echo skipped: no disk", "seq -f '%g skipped' 0 10 10"] }
-second = { about = "varies", needs = ["program"], run = ['eval "$SECOND"'] }
+second = { about = "varies", needs = ["program"], run = ['eval "$SECOND"', 'eval "$LAST"'] }
 rate = { about = "is not in the gate", run = ["false"] }
 """
 
@@ -160,8 +160,8 @@ class Gate(unittest.TestCase):
         author = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
         subprocess.run(["git", *author, *arguments], cwd=self.clone, check=True, capture_output=True)
 
-    def finish(self, code, *arguments, second="true"):
-        environment = os.environ | {"CARGO_TARGET_DIR": "target", "SECOND": second}
+    def finish(self, code, *arguments, second="true", last="true"):
+        environment = os.environ | {"CARGO_TARGET_DIR": "target", "SECOND": second, "LAST": last}
         command = [self.clone / "ci/gate", *arguments]
         ended = subprocess.run(
             command, env=environment, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False
@@ -187,11 +187,31 @@ class Gate(unittest.TestCase):
         for _ in range(2):
             self.assertEqual(results(self.finish(1))[1], ("second", "passed only when repeated"))
 
+    def test_no_later_ending_erases_a_failure(self):
+        for last, code in (("kill $PPID; sleep 600", 128 + signal.SIGTERM), ("kill -KILL $PPID", -signal.SIGKILL)):
+            self.git("commit", "--allow-empty", "-m", last)
+            self.finish(code, second="false", last=last)
+            self.assertEqual(results(self.finish(1))[1], ("second", "passed only when repeated"))
+
+    def test_it_lists_the_skips_of_each_test_runner(self):
+        skips = [
+            "servers: redis-6.0 is untested: no network",
+            "--- SKIP: TestCart (0.00s)",
+            "﹣ carts (0.1ms) # no Docker",
+            "SKIPPED [1] test_cart.py:3: no Docker",
+            "test result: ok. 1 passed; 0 failed; 3 ignored; 0 measured",
+        ]
+        others = ["ℹ skipped 0", "test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured"]
+        output = self.finish(0, second=shlex.join(["printf", "%s\\n", *skips, *others]))
+        self.assertEqual(re.findall(r"^  second: (.*)", output, re.MULTILINE), skips)
+
     def test_no_stage_passes_on_changed_files(self):
+        self.git("config", "status.showUntrackedFiles", "no")
         self.assertEqual(results(self.finish(1, second="touch edit"))[1], ("second", "files changed"))
         self.assertIn("the gate judges a commit", self.finish(2))
 
-    def test_it_takes_no_other_binary(self):
+    def test_it_takes_no_other_binary_or_stages(self):
+        self.assertIn("not allowed with", self.finish(2, "--file", CI / "stages.toml"))
         self.assertIn("not allowed with", self.finish(2, "--program", "/bin/true"))
 
     def test_a_release_requires_it(self):
