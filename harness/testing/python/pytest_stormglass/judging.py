@@ -80,9 +80,8 @@ class RunningTest:
         expects_one_error = expected is not None and expected.kwargs.get("raises") is not None
         is_own_error = call.excinfo is not None and not isinstance(call.excinfo.value, pytest.fail.Exception)
         # `xfail(raises=...)` excuses that exception, and not a panic beside it.
-        if self.has_finding and expects_one_error and is_own_error and hasattr(report, "wasxfail"):
-            del report.wasxfail
-            report.outcome = "failed"
+        if self.has_finding and expects_one_error and is_own_error:
+            _withdraw_xfail(report)
         if not self.text:
             return
         # Unlike a section of the report, a section of the traceback also reaches JUnit files.
@@ -90,6 +89,12 @@ class RunningTest:
             add_section(HEADING, self.text)
         else:
             report.sections.append((HEADING, self.text))
+
+
+def _withdraw_xfail(report: pytest.TestReport) -> None:
+    if hasattr(report, "wasxfail"):
+        del report.wasxfail
+        report.outcome = "failed"
 
 
 def _causes(error: BaseException) -> set[int]:
@@ -113,6 +118,8 @@ class Judging:
 
     def __init__(self) -> None:
         self.running: RunningTest | None = None
+        #: The errors of tests that got no deployment. Such a test has not shown the bug that `xfail` expects.
+        self.failed_starts: list[BaseException] = []
         self._ended: RunningTest | None = None
         self._is_in_body = False
 
@@ -139,5 +146,9 @@ class Judging:
     def pytest_amend_report(self, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
         self._ended = None
         made = yield
-        if self._ended and made.excinfo is None:
+        if made.excinfo is not None:
+            return
+        if call.excinfo is not None and call.excinfo.value in self.failed_starts:
+            _withdraw_xfail(made.get_result())
+        if self._ended:
             self._ended.amend(made.get_result(), call)

@@ -12,7 +12,7 @@ from .deployment import Deployment
 from .judging import Judging, RunningTest
 from .link import StormglassError
 from .marker import KEYWORDS, SCOPES, Marker, read_marker
-from .program import why_unsupported
+from .program import is_in_ci, why_unsupported
 from .storm import Storm
 
 __tracebackhide__ = True
@@ -49,7 +49,7 @@ class Deployments:
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any, None]:
         self.current_test = item
         reason = why_unsupported() if _is_fault_test(item) else None
-        if reason and not os.environ.get("CI"):
+        if reason and not is_in_ci():
             # Unlike a skip in a fixture, the marker keeps the user's wider fixtures from starting.
             item.add_marker(pytest.mark.skip(reason=reason))
         yield
@@ -133,8 +133,9 @@ def _plainly(make: Callable[[pytest.FixtureRequest], Storm], request: pytest.Fix
     try:
         return make(request)
     except StormglassError as error:
-        reason = str(error)
-    pytest.fail(reason, pytrace=False)
+        failure = pytest.fail.Exception(str(error), pytrace=False)
+    _plugin(request, Judging).failed_starts.append(failure)
+    raise failure
 
 
 @pytest.fixture(autouse=True)

@@ -31,6 +31,11 @@ def why_unsupported() -> str | None:
     return f"Stormglass is installed for {_foreign_machine(packaged)}; install its wheel for {machine} to run fault tests"
 
 
+def is_in_ci() -> bool:
+    """tox hides `CI` from the tests, and passes it on under another name."""
+    return any(map(os.environ.get, ("CI", "__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI")))
+
+
 def _packaged_program() -> str | None:
     """Needs no PATH, because editors often run pytest without activating its environment."""
     site = Path(__file__).parent.parent

@@ -8,9 +8,12 @@ from pytest_stormglass import program
 pytestmark = pytest.mark.quick
 
 
-@pytest.mark.parametrize(("ci", "result"), [("", "pytest.skip"), ("true", "error")])
-def test_another_system_skips_fault_tests_except_in_ci(project, ci, result):
-    project.env.update(STORMGLASS="", CI=ci)
+@pytest.mark.parametrize(
+    ("variables", "result"),
+    [({}, "pytest.skip"), ({"CI": "true"}, "error"), ({"__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI": "true"}, "error")],
+)
+def test_another_system_skips_fault_tests_except_in_ci(project, variables, result):
+    project.env.update({"STORMGLASS": "", "CI": ""} | variables)
     project.write("conftest.py", 'import platform\nplatform.system = lambda: "Darwin"')
     project.tests("""
         @pytest.fixture(scope="module")
@@ -20,9 +23,15 @@ def test_another_system_skips_fault_tests_except_in_ci(project, ci, result):
         def test_own(storm): pass
         @pytest.mark.stormglass("redis", scope="module")
         def test_shared(url): pass
+        @pytest.mark.xfail
+        @pytest.mark.stormglass("redis")
+        def test_known(storm): pass
+        @pytest.mark.xfail
+        @pytest.mark.stormglass("redis", scope="module")
+        def test_known_shared(url): pass
         def test_plain(): pass
     """)
-    assert project.run() == {"own": result, "shared": result, "plain": "passed"}
+    assert project.run() == dict.fromkeys(["own", "shared", "known", "known_shared"], result) | {"plain": "passed"}
     assert "Stormglass needs Linux, and this is Darwin" in project.text["own"]
 
 
