@@ -34,6 +34,9 @@ test("the packages install offline, with the program, the library and the helper
 
   await run(project, "npm", "install", "--offline", "--cache=empty", ...packages);
   assert.match(await run(project, "node_modules/.bin/stormglass", "--version"), /^stormglass \d/);
+  // Yarn starts the launcher like this.
+  assert.match(await run(project, "node", "node_modules/.bin/stormglass", "--version"), /^stormglass \d/);
+  await assert.rejects(run(project, "node", "node_modules/.bin/stormglass", "--no-such-flag"), { code: 254 });
   project.write("helpers.mjs", 'import { Client } from "stormglass"; import { Io } from "stormglass/simulation";');
   await run(project, "node", "helpers.mjs");
   await run(project, "node", "-e", 'require("stormglass/node-test")');

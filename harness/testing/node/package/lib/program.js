@@ -9,7 +9,6 @@ const CPUS = ["x64", "arm64"];
 const BINARY_PACKAGE = `stormglass-linux-${process.arch}`;
 const REMEDY = `install the file ${BINARY_PACKAGE}-VERSION.tgz that was built with this package`;
 const NEEDS_LINUX = `Stormglass needs Linux, and this is ${process.platform}; run fault tests in a Linux container`;
-const EXIT_HARNESS_FAILURE = 255;
 
 /** @param {string} manifest */
 function versionIn(manifest) {
@@ -37,9 +36,16 @@ function packaged() {
   return join(dirname(manifest), "bin/stormglass");
 }
 
-/** Leaves out this package's launcher, which `npm test` puts first. */
+/**
+ * Package managers put this package's launcher first in the PATH of their scripts.
+ * @param {string} directory
+ */
+function hasLaunchers(directory) {
+  return directory.endsWith("node_modules/.bin") || directory === process.env.BERRY_BIN_FOLDER;
+}
+
 function inPath() {
-  const directories = (process.env.PATH ?? "").split(delimiter).filter((it) => !it.endsWith("node_modules/.bin"));
+  const directories = (process.env.PATH ?? "").split(delimiter).filter((it) => !hasLaunchers(it));
   return directories.map((directory) => join(directory, "stormglass")).find(isExecutable);
 }
 
@@ -81,16 +87,4 @@ function announceSkip() {
   hasAnnounced = true;
 }
 
-/** The launcher ignores STORMGLASS and PATH, because both can lead back to it. */
-function printPackaged() {
-  try {
-    const program = packaged();
-    if (!program) throw new StormglassError(`the program is missing; ${REMEDY}`);
-    console.log(program);
-  } catch (error) {
-    console.error(`stormglass: ${/** @type {Error} */ (error).message}`);
-    process.exitCode = EXIT_HARNESS_FAILURE;
-  }
-}
-
-module.exports = { REMEDY, announceSkip, findProgram, printPackaged, whySkipped };
+module.exports = { REMEDY, announceSkip, findProgram, packaged, whySkipped };
