@@ -28,6 +28,7 @@ pub use crate::judgement::rules::final_reads::{failed_final_read, has_final_read
 pub use crate::judgement::rules::gaps::harmless_gap;
 pub use crate::judgement::rules::lost_node::before_loss;
 pub use crate::judgement::rules::progress::locks::lease;
+pub use crate::judgement::rules::room::Damage;
 pub use crate::judgement::rules::unfinished::unless_temporary;
 pub use crate::judgement::rules::user_tests::failed_tests;
 pub use crate::judgement::service_level::ServiceLevel;

@@ -198,7 +198,7 @@ fn confirm_case(
         let has_failed = !sample.failures.is_empty();
         let is_clean = !has_failed && sample.tested.counts_for(Purpose::Proof);
         operations.add(&sample.tested.operations);
-        sample.damage.iter().for_each(|damage| say("warning", damage));
+        sample.damage.iter().for_each(|damage| say("warning", &damage.line("the run")));
         if let Some(warning) = sample.excused_assertion.as_ref().filter(|_| !has_warned) {
             say("warning", &format!("{name}, seed {}: {warning}.", scenario.seed()));
             has_warned = true;

@@ -12,26 +12,32 @@ const MAX_ADDRESS_BYTES: usize = 200;
 
 /// Describes each damage to a user's server, with its remedy. Every summary begins with these lines.
 pub fn damage_lines(results: &RunResults) -> Vec<String> {
-    let line = |damage| {
-        match damage {
-        Damage::Alarm => "Damage: etcd is over its quota, and its NOSPACE alarm blocks the writes of all \
-                          applications. Raise --quota-backend-bytes, or run `etcdctl compact REVISION` (which \
-                          discards older revisions) and `etcdctl defrag --cluster`. Then run `etcdctl alarm disarm`."
-            .to_owned(),
-        Damage::OutOfMemory { server } => format!(
-            "Damage: {} reached maxmemory during the run, and refused the writes of all applications. Check \
-             them for failed writes, and raise maxmemory.",
-            clean(server.as_deref().unwrap_or("Redis"), MAX_ADDRESS_BYTES)
-        ),
-        Damage::Evicted { server, keys } => format!(
-            "Damage: {} evicted {} during the run, which can include those of other applications. Restore \
-             them from their source or a backup, and raise maxmemory.",
-            clean(&server, MAX_ADDRESS_BYTES),
-            counted(keys, "key")
-        ),
+    Damage::of(results).iter().map(|damage| damage.line("the run")).collect()
+}
+
+impl Damage {
+    /// Describes it with its remedy. `occasion` is "the run" or "the hunt".
+    pub fn line(&self, occasion: &str) -> String {
+        match self {
+            Damage::Alarm => {
+                "Damage: etcd is over its quota, and its NOSPACE alarm blocks the writes of all \
+                 applications. Raise --quota-backend-bytes, or run `etcdctl compact REVISION` (which \
+                 discards older revisions) and `etcdctl defrag --cluster`. Then run `etcdctl alarm disarm`."
+                    .to_owned()
+            }
+            Damage::OutOfMemory { server } => format!(
+                "Damage: {} reached maxmemory during {occasion}, and refused the writes of all applications. \
+                 Check them for failed writes, and raise maxmemory.",
+                clean(server.as_deref().unwrap_or("Redis"), MAX_ADDRESS_BYTES)
+            ),
+            Damage::Evicted { server, keys } => format!(
+                "Damage: {} evicted {} during {occasion}, which can include those of other applications. \
+                 Restore them from their source or a backup, and raise maxmemory.",
+                clean(server, MAX_ADDRESS_BYTES),
+                counted(*keys, "key")
+            ),
+        }
     }
-    };
-    Damage::of(results).into_iter().map(line).collect()
 }
 
 /// Says what the cleanup could not free.

@@ -13,7 +13,7 @@ use machines::interrupt::Interrupt;
 use nix::sys::signal::Signal;
 use results::compose::exit_code;
 use results::internal::{
-    Awaited, Failure, FailureKind, Gap, Judgement, LongerWaitEvent, Tested, damage_lines, excused_assertion,
+    Awaited, Damage, Failure, FailureKind, Gap, Judgement, LongerWaitEvent, Tested, excused_assertion,
     stable, with_clients,
 };
 use results::nemesis::NemesisLog;
@@ -55,7 +55,7 @@ pub(crate) struct Sample {
     /// The warning of a failed assertion that was excused.
     pub(crate) excused_assertion: Option<String>,
     /// The damage to a user's servers.
-    pub(crate) damage: Vec<String>,
+    pub(crate) damage: Vec<Damage>,
     pub(crate) lacks_room: bool,
     /// What the run has waited for past its limits.
     pub(crate) longer_waits: Vec<Awaited>,
@@ -98,7 +98,7 @@ impl Sample {
             anomalies,
             tested: Tested::of(results, &log, &judgement),
             excused_assertion: excused_assertion(results),
-            damage: damage_lines(results),
+            damage: Damage::of(results),
             lacks_room: judgement.gaps.contains(&Gap::NoRoom),
             longer_waits: LongerWaitEvent::all(&log).map(|wait| wait.awaited).collect(),
             duration: Duration::from_nanos(

@@ -311,8 +311,8 @@ impl Searcher<'_, '_> {
     /// Ends the hunt when a user's server has no room for more runs.
     fn note_room(&mut self, drawn: &Drawn, sample: &Sample) {
         let hunt = &mut self.hunter.hunt;
-        if hunt.damage.is_empty() {
-            hunt.damage.clone_from(&sample.damage);
+        for damage in &sample.damage {
+            damage.clone().add_to(&mut hunt.damage);
         }
         let may_overfill = drawn.scenario.args.containers.allow.contains(&Allowance::Overfill);
         if sample.lacks_room || !sample.damage.is_empty() && !may_overfill {

@@ -29,7 +29,7 @@ pub(crate) fn print(hunt: &Hunt, dir: &Path, form: Form) -> Exit {
     match form {
         Form::Summary => output::out(summary(hunt, dir)),
         Form::Verdict => {
-            hunt.damage.iter().for_each(|line| output::out(visible(line)));
+            hunt.damage_lines().iter().for_each(|line| output::out(visible(line)));
             output::out(format_args!("{}: {}", hunt.verdict(), hunt.effort()));
         }
         Form::Json => {
@@ -44,7 +44,7 @@ pub(crate) fn print(hunt: &Hunt, dir: &Path, form: Form) -> Exit {
 fn summary(hunt: &Hunt, dir: &Path) -> String {
     let text = |prefix: &str, indent, text: &str| output::wrapped(prefix, indent, &visible(text));
     let row = |label: &str, value: &str| text(&format!("  {label:<10} "), 13, value);
-    let mut lines = Vec::from_iter(hunt.damage.iter().map(|line| text("", 0, line)));
+    let mut lines = Vec::from_iter(hunt.damage_lines().iter().map(|line| text("", 0, line)));
     lines.push(text("", 2, &format!("{}: {} (exit code {})", hunt.target, hunt.verdict(), hunt.exit_code)));
     lines.push(text("  ", 2, &hunt.effort()));
     lines.extend(hunt.doubt().map(|doubt| text("  ", 2, &doubt)));

@@ -56,6 +56,30 @@ fn a_full_etcd_gets_its_alarm_only_with_consent_and_keeps_it() {
 }
 
 #[test]
+fn a_replica_counts_unless_it_is_over_its_limit_and_the_run_cannot_promote_it() {
+    let Some(servers) = Redis::replicated(SYSTEM, 1, &[]) else { return };
+    let [primary, replica] = &servers[..] else { unreachable!() };
+    let dir = TestDir::new();
+    // That many clients need more room than the replica has.
+    replica.request("config set maxmemory 6mb");
+    let refusal = run(&dir, primary, "-c 200").with_code(254).stderr;
+    assert_says(&refusal, &format!("{} uses", replica.address()));
+    assert_says(&refusal, "After a failover");
+
+    replica.request("config set maxmemory 100kb");
+    assert_says(&run(&dir, primary, "--faults drill:failover").with_code(254).stderr, "After a failover");
+    run(&dir, primary, "-w set -t 300ms --min-operations 50").with_code(0);
+}
+
+#[test]
+fn members_of_etcd_that_the_run_does_not_measure_are_named() {
+    let Some(members) = Etcd::cluster(SYSTEM, 2, None, &[]) else { return };
+    let args = format!("etcd --endpoint {} -w set -t 300ms --min-operations 20", members[0].address());
+    let ended = finish(TestDir::new().run(&format!("{args} --opt discover=false"))).with_code(0);
+    assert_says(&ended.stderr, "cannot read the headroom of the other members");
+}
+
+#[test]
 fn an_acl_that_forbids_all_writes_is_refused_without_warnings() {
     let Some(redis) = Redis::start(&[]) else { return };
     for rules in ["~app:* +@all", "~* +@all -@write"] {
@@ -94,6 +118,21 @@ fn a_cache_in_normal_use_runs_and_its_evictions_are_reported() {
     let stdout = run(&TestDir::new(), &redis, "-w set -t 300ms --min-operations 50").with_code(0).stdout;
     assert_says(&stdout, "evicts in normal use, and evicted");
     assert!(!stdout.contains("Damage"), "{stdout}");
+}
+
+#[test]
+fn large_transactions_displace_little_of_a_cache() {
+    let Some(redis) = Redis::start(&["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"]) else {
+        return;
+    };
+    let fill = "eval redis.call('set',redis.call('incr','n'),string.rep('x',4000)) 0";
+    redis.request(&format!("-r 3000 {fill}"));
+    let count = || redis.request("dbsize").parse::<u64>().unwrap();
+    let before = count();
+    let large = "-w append --opt max-steps=64 --opt writes-per-key=4 --rate 0 -t 2s --min-operations 10";
+    // The cache may evict the run's keys too, so the verdict varies.
+    assert_says(&run(&TestDir::new(), &redis, large).stdout, "to keep its data small");
+    assert!(count() > before * 3 / 4, "{} of {before} keys remain", count());
 }
 
 #[test]

@@ -17,11 +17,11 @@ impl Hunt {
             self.shard.map_or("all runs".to_owned(), |shard| format!("all runs, shard {}", shard.index));
         let line = format!("{}: {}", self.verdict(), self.effort());
         let doubt = Vec::from_iter(self.doubt().iter().chain(&self.remarks()).map(|text| sanitize(text)));
-        add(
-            &mut suite,
-            TestCase::new(name, described(status_of(self.exit_code), "hunt", &line, &doubt)),
-            self.seconds,
-        );
+        let mut all_runs = TestCase::new(name, described(status_of(self.exit_code), "hunt", &line, &doubt));
+        if !self.damage.is_empty() {
+            all_runs.set_system_out(sanitize(&self.damage_lines().join("\n")));
+        }
+        add(&mut suite, all_runs, self.seconds);
         for finding in &self.findings {
             let status =
                 if finding.fails() { status_of(finding.exit_code()) } else { TestCaseStatus::skipped() };

@@ -13,7 +13,7 @@ impl Hunt {
     pub fn markdown(&self) -> String {
         let text = |text: &str| markdown(text, MAX_CHARS);
         let mut blocks = vec![format!("## Hunt of {}: {}", text(&self.target), self.verdict())];
-        blocks.extend(self.damage.iter().map(|line| format!("**{}**", text(line))));
+        blocks.extend(self.damage_lines().iter().map(|line| format!("**{}**", text(line))));
         blocks.push(format!("{}. Exit code {}.", self.effort(), self.exit_code));
         blocks.extend(self.doubt().map(|doubt| text(&doubt)));
         for (finding, related) in self.listed() {

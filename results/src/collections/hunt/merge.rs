@@ -50,7 +50,7 @@ impl Hunt {
         self.first_untested = self.first_untested.take().or(other.first_untested);
         self.measured = self.measured.or(other.measured);
         self.has_no_faults |= other.has_no_faults;
-        self.damage.extend(other.damage);
+        other.damage.into_iter().for_each(|damage| damage.add_to(&mut self.damage));
         self.problems.extend(other.problems);
         unite(&mut self.workloads, other.workloads);
         unite(&mut self.varieties, other.varieties);

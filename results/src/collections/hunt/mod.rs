@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::collections::suite::{KnownIssue, Shard};
 use crate::judgement::known::NO_FAULTS;
 use crate::judgement::known::wanted::as_toml;
+use crate::judgement::rules::room::Damage;
 use crate::judgement::tested::Operations;
 use crate::record::exit_code;
 use crate::record::store::read_file;
@@ -80,9 +81,9 @@ pub struct Hunt {
     pub late_runs: Vec<(String, u64)>,
     /// The first run in which a failed assertion was excused.
     pub excused_assertion: Option<WarnedRun>,
-    /// What the first run that damaged a user's servers did, with the remedy.
+    /// What all its runs did to a user's servers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub damage: Vec<String>,
+    pub damage: Vec<Damage>,
     /// The operations of the runs without a failure, by workload.
     pub operations: BTreeMap<String, Operations>,
     /// The known issues with `always` that no run has shown.
@@ -257,6 +258,11 @@ impl CutOffRun {
 }
 
 impl Hunt {
+    /// Describes each damage to a user's server, with its remedy.
+    pub fn damage_lines(&self) -> Vec<String> {
+        self.damage.iter().map(|damage| damage.line("the hunt")).collect()
+    }
+
     /// The version that this program writes, and the newest that it reads.
     pub const FORMAT: u32 = 1;
     /// The variety under which [`Hunt::cells`] has the totals.

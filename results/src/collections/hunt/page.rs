@@ -49,7 +49,7 @@ impl Hunt {
             "effort": effort,
             "speed": self.speed(),
             "coverage": Vec::from_iter(self.coverage().iter().map(|line| upper_first(line) + ".")),
-            "damage": Vec::from_iter(self.damage.iter().map(|line| visible(line))),
+            "damage": Vec::from_iter(self.damage_lines().iter().map(|line| visible(line))),
             "remarks": Vec::from_iter(self.remarks().iter().map(|line| format!("{}.", visible(line)))),
             "doubt": self.doubt().as_deref().map(visible),
             "findings": self.listed().into_iter().map(finding).collect::<Vec<Value>>(),

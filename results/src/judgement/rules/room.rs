@@ -1,7 +1,5 @@
 //! A run that lacked room on a user's server has no verdict, unless it had tested enough or found a violation.
 
-use std::collections::BTreeMap;
-
 use checkers::{CheckResult, History};
 use serde::{Deserialize, Serialize};
 
@@ -25,16 +23,35 @@ const OUT_OF_SPACE: &str = "database space exceeded";
 /// What happened to the other users of a server during the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
-pub(crate) enum Damage {
+#[allow(missing_docs)]
+pub enum Damage {
     Alarm,
     OutOfMemory { server: Option<String> },
     Evicted { server: String, keys: u64 },
 }
 
 impl Damage {
-    pub(crate) fn of(results: &RunResults) -> Vec<Self> {
+    /// Returns the damage of a run.
+    pub fn of(results: &RunResults) -> Vec<Self> {
         let stored = results.checker(NAME).and_then(|result| result.details.get(DAMAGE));
         stored.and_then(|list| Vec::deserialize(list).ok()).unwrap_or_default()
+    }
+
+    /// Adds this to a list that has each kind once for each server.
+    pub fn add_to(self, list: &mut Vec<Self>) {
+        for known in list.iter_mut() {
+            match (known, &self) {
+                (Damage::Evicted { server, keys }, Damage::Evicted { server: own, keys: more })
+                    if server == own =>
+                {
+                    *keys = keys.saturating_add(*more);
+                    return;
+                }
+                (known, own) if known == own => return,
+                _ => {}
+            }
+        }
+        list.push(self);
     }
 }
 
@@ -56,35 +73,33 @@ impl Room {
             return room;
         }
         room.note_refused_writes(history, log);
-        let mut evicted: BTreeMap<String, u64> = BTreeMap::new();
         for (time, event) in RoomEvent::all(log) {
             match event {
                 RoomEvent::Alarm { .. } => room.note(Damage::Alarm),
                 RoomEvent::Evicted { server, keys, is_cache: false } => {
-                    let sum = evicted.entry(server).or_default();
-                    *sum = sum.saturating_add(keys);
+                    room.note(Damage::Evicted { server, keys });
                 }
                 RoomEvent::Stopped { server, free, missing_operations } => {
                     let load = log.start_of(phase::LOAD).map_or(0, |start| time.saturating_sub(start));
                     if missing_operations > 0 || !is_enough(load, log, plan) {
-                        room.early_stop.get_or_insert(format!(
-                            "the run stopped after {}, because {server} had only {} of room left",
-                            duration(load),
-                            size(free)
-                        ));
+                        // The alarm can be that of a member whose room is not known.
+                        let cause = if room.damage.contains(&Damage::Alarm) {
+                            "etcd raised its NOSPACE alarm".to_owned()
+                        } else {
+                            format!("{server} had only {} of room left", size(free))
+                        };
+                        let reason = format!("the run stopped after {}, because {cause}", duration(load));
+                        room.early_stop.get_or_insert(reason);
                     }
                 }
                 _ => {}
             }
         }
-        room.damage.extend(evicted.into_iter().map(|(server, keys)| Damage::Evicted { server, keys }));
         room
     }
 
     fn note(&mut self, damage: Damage) {
-        if !self.damage.contains(&damage) {
-            self.damage.push(damage);
-        }
+        damage.add_to(&mut self.damage);
     }
 
     fn note_refused_writes(&mut self, history: &History, log: &NemesisLog) {
@@ -128,4 +143,19 @@ fn is_enough(load: u64, log: &NemesisLog, plan: &StoredPlan) -> bool {
     let has_half = plan.time_limit_ms.is_some_and(|limit| load / 1_000_000 >= limit / 2);
     // The load beside a user's tests must last as long as they do.
     has_half && log.start_of(phase::DONE).is_some() && TestEvent::all(log).is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_evictions_of_each_server_add_up() {
+        let evicted = |server: &str, keys| Damage::Evicted { server: server.to_owned(), keys };
+        let mut list = Vec::new();
+        for damage in [evicted("a", 2), Damage::Alarm, evicted("b", 1), evicted("a", 2), Damage::Alarm] {
+            damage.add_to(&mut list);
+        }
+        assert_eq!(list, [evicted("a", 4), Damage::Alarm, evicted("b", 1)]);
+    }
 }

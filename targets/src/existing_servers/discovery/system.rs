@@ -70,6 +70,8 @@ struct Known {
     uses_fallback: bool,
     /// The number of primaries at the first contact.
     primaries: usize,
+    /// Whether etcd may have members that a proxy or `discover=false` keeps from the run.
+    has_hidden_members: bool,
     /// Maps announced addresses to dialled ones.
     aliases: BTreeMap<String, String>,
     /// The addresses that may lead to further servers.
@@ -203,6 +205,11 @@ impl System {
                 known.hints.insert(peer.address.clone());
             }
         }
+        known.has_hidden_members = settings.kind == Kind::Etcd
+            && survey.members.iter().any(|member| {
+                let is_proxy = member.id.is_none();
+                is_proxy || !settings.discover && member.voters.len() > addresses.len()
+            });
         known.topology = match settings.kind {
             Kind::Etcd => Topology::Etcd,
             _ if settings.independent => Topology::Independent,
@@ -293,6 +300,10 @@ impl System {
     /// Returns whether the servers are proxies that cannot be asked for a role.
     fn hides_roles(&self) -> bool {
         self.contact().is_some() && self.known().servers.iter().all(|server| server.role == Role::Unknown)
+    }
+
+    pub(crate) fn has_hidden_members(&self) -> bool {
+        self.known().has_hidden_members
     }
 
     pub(crate) fn kind(&self) -> Kind {

@@ -15,7 +15,7 @@ const MAX_REUSE_FACTOR: u64 = 3;
 const SAMPLED_KEYS: usize = 100;
 const SMALLEST_KEY_BYTES: u64 = 64;
 
-/// The memory of a Redis primary, or the database of an etcd member.
+/// The memory of a Redis server, or the database of an etcd member.
 #[derive(Clone, Debug)]
 pub struct Reading {
     /// The bytes that count toward the limit.
@@ -29,7 +29,7 @@ pub struct Reading {
 /// The part of a [`Reading`] that depends on the product.
 #[derive(Clone, Debug)]
 pub enum StoreState {
-    /// A Redis primary.
+    /// A Redis server.
     Redis(Evictions),
     /// An etcd member.
     Etcd {
@@ -57,6 +57,8 @@ pub struct Evictions {
     pub bytes_per_key: u64,
     /// Changes with every write.
     pub writes: u64,
+    /// A replica gets all data, but ignores its limit until it is promoted.
+    pub is_replica: bool,
 }
 
 /// Why there is no [`Reading`].
@@ -66,7 +68,7 @@ pub enum NoReading {
     Down(String),
     /// It does not show its statistics to this user.
     Withheld(String),
-    /// A Redis replica ignores its limit until it is promoted.
+    /// A Redis replica lacks its primary's data, or may not be promoted.
     Replica,
 }
 
@@ -92,6 +94,12 @@ impl Footprint {
         };
         system.servers().into_iter().map(|server| gauge(server.address)).collect()
     }
+
+    /// Returns whether the cluster may have members for which [`Footprint::gauges`] has no gauge.
+    #[doc(hidden)]
+    pub fn has_hidden_members(&self) -> bool {
+        self.servers.system().is_some_and(|system| system.has_hidden_members())
+    }
 }
 
 impl Gauge {
@@ -113,7 +121,7 @@ impl Gauge {
         redis.forget_failures();
         match redis.call(&self.address, &[command(&["INFO"])], false).await.pop() {
             Some(Reply::Text(text)) => match Info(text) {
-                info if info.get("role") == Some("slave") => Err(NoReading::Replica),
+                info if is_replica(&info) && !can_take_over(&info) => Err(NoReading::Replica),
                 info => of_redis(&info).ok_or_else(incomplete),
             },
             Some(Reply::Error(error)) if redis.is_down(&self.address) => Err(NoReading::Down(error)),
@@ -163,6 +171,14 @@ fn used_of_quota(file: u64, in_use: u64, quota: u64) -> u64 {
     file.saturating_sub(reusable).max(in_use)
 }
 
+fn is_replica(info: &Info) -> bool {
+    info.get("role") == Some("slave")
+}
+
+fn can_take_over(replica: &Info) -> bool {
+    replica.get("master_link_status") == Some("up") && replica.get("slave_priority") != Some("0")
+}
+
 fn of_redis(info: &Info) -> Option<Reading> {
     let number = |name| info.get(name)?.parse::<u64>().ok();
     let or_zero = |name| number(name).unwrap_or(0);
@@ -185,6 +201,7 @@ fn of_redis(info: &Info) -> Option<Reading> {
         are_possible: policy.starts_with("allkeys") || candidates.is_some_and(|keys| keys > 0),
         are_usual: evicted.saturating_mul(bytes_per_key) > explained,
         writes: or_zero("rdb_changes_since_last_save"),
+        is_replica: is_replica(info),
     };
     Some(Reading { used, limit, store: StoreState::Redis(evictions) })
 }

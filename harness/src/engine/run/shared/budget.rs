@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use checkers::Value;
 use targets::internal::{Reading, StoreState};
 
 const KIB: u64 = 1 << 10;
@@ -24,6 +25,8 @@ const UNSEEN: u64 = 64 * KIB;
 const HORIZON: Duration = Duration::from_secs(2);
 /// A run adds about 1 % to a full cache, or this much.
 const MIN_CACHE_DATA: u64 = 256 * KIB;
+/// The slowest load can add more than that. It ends at this many times as much.
+const MAX_CACHE_EXCESS: u64 = 4;
 
 /// What a server's room allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +43,31 @@ pub(super) enum Allowed {
 pub(super) struct Advance {
     pub(super) operations: u64,
     pub(super) time_left: Duration,
+}
+
+/// An estimate of what the operations so far have added to a Redis.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Sent {
+    operations: u64,
+    bytes: u64,
+}
+
+impl Sent {
+    pub(super) fn add(&mut self, argument: &Value) {
+        self.operations += 1;
+        self.bytes = self.bytes.saturating_add(bytes_of(argument).max(REDIS_OPERATION));
+    }
+}
+
+/// A step of a transaction has a function, a key and a value, and so counts about as much as an operation.
+fn bytes_of(value: &Value) -> u64 {
+    const ITEM: u64 = REDIS_OPERATION / 4;
+    match value {
+        Value::Str(text) => ITEM + text.len() as u64,
+        Value::List(items) => items.iter().map(bytes_of).sum(),
+        Value::Map(entries) => entries.iter().map(|(key, value)| bytes_of(key) + bytes_of(value)).sum(),
+        _ => ITEM,
+    }
 }
 
 /// The share of a server's room that a run may take.
@@ -96,10 +124,15 @@ impl Budget {
         Allowed::Pace(time.div_f64((left / cost).max(1) as f64))
     }
 
-    /// A full cache does not grow, so the size of the run's data is an estimate.
-    pub(super) fn allows_in_cache(&self) -> Allowed {
+    /// A full cache does not grow, so the size of the run's data is an estimate. `displaced` is what the cache has
+    /// evicted or gained, which includes the data of all other clients.
+    pub(super) fn allows_in_cache(&self, sent: Sent, displaced: u64) -> Allowed {
         let bytes = self.share().max(self.limit / 100).max(MIN_CACHE_DATA);
-        Allowed::Pace(self.first.time_left.div_f64((bytes / self.operation) as f64))
+        if sent.bytes.min(displaced) > bytes.saturating_mul(MAX_CACHE_EXCESS) {
+            return Allowed::NoLoad;
+        }
+        let cost = sent.bytes.checked_div(sent.operations).unwrap_or(self.operation);
+        Allowed::Pace(self.first.time_left.div_f64((bytes / cost).max(1) as f64))
     }
 }
 
@@ -142,6 +175,23 @@ mod tests {
         let budget = budget(ETCD, 20 * MIB, 12 * MIB, 2);
         assert_eq!(budget.allows(8 * MIB, START), Allowed::NoLoad);
         assert_eq!(budget.allows(5 * MIB, START), Allowed::Nothing);
+    }
+
+    #[test]
+    fn large_operations_slow_the_load_on_a_cache_and_end_it_once_they_displace_much() {
+        let budget = budget(StoreState::Redis(Default::default()), 10 * MIB, 0, 2);
+        let sent = |count, bytes| {
+            let mut sent = Sent::default();
+            let argument = Value::from("x".repeat(bytes).as_str());
+            (0..count).for_each(|_| sent.add(&argument));
+            sent
+        };
+        let pace = |operations| Allowed::Pace(START.time_left.div_f64(operations));
+        assert_eq!(budget.allows_in_cache(sent(9, 1), 9 * MIB), pace(4096.0));
+        assert_eq!(budget.allows_in_cache(sent(9, 1008), 9 * MIB), pace(256.0));
+        // Operations that overwrite each other's values displace nothing.
+        assert_eq!(budget.allows_in_cache(sent(2000, 1008), 0), pace(256.0));
+        assert_eq!(budget.allows_in_cache(sent(2000, 1008), 2 * MIB), Allowed::NoLoad);
     }
 
     #[test]

@@ -107,6 +107,9 @@ impl<G: Generator> Generator for Fitted<G> {
 
     fn update(&mut self, thread: Thread, event: &Event) {
         self.missing_operations = self.missing_operations.saturating_sub(u64::from(!event.is_invoke()));
+        if let Some(headroom) = self.headroom.as_ref().filter(|_| event.is_invoke()) {
+            headroom.note_sent(&event.value);
+        }
         self.load.update(thread, event);
     }
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use checkers::Value;
 use futures_util::future::join_all;
 use machines::backend::attached::Allowance;
 use machines::interrupt::Interrupt;
@@ -16,8 +17,9 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use workloads::Capability;
 
-use super::budget::{AMPLE, Advance, Allowed, Budget};
+use super::budget::{AMPLE, Advance, Allowed, Budget, Sent};
 use crate::engine::plan::Plan;
+use crate::faults::Fault;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
@@ -37,6 +39,8 @@ pub(super) struct Headroom {
     clients: u32,
     time_limit: Duration,
     may_overfill: bool,
+    /// Whether a fault of the run can promote a replica.
+    can_promote: bool,
     /// The policies `volatile-*` evict only such keys.
     has_expiring_keys: bool,
     state: Mutex<State>,
@@ -50,6 +54,7 @@ struct State {
     servers: BTreeMap<String, Server>,
     /// The time limit of the load on the run's clock.
     load_end: Option<u64>,
+    sent: Sent,
 }
 
 struct Server {
@@ -80,6 +85,13 @@ impl Server {
         Some(reading.limit?.saturating_sub(reading.used).saturating_add(evictable))
     }
 
+    /// Estimates the bytes that all clients have added to a cache, including those that it has evicted for them.
+    fn displaced(&self) -> u64 {
+        let Some((first, last)) = evictions(&self.first).zip(evictions(&self.last)) else { return 0 };
+        let evicted = last.keys.saturating_sub(first.keys).saturating_mul(first.bytes_per_key);
+        evicted.saturating_add(self.last.used).saturating_sub(self.first.used)
+    }
+
     fn runs_out_of_evictable_keys(&self) -> bool {
         let rooms = self.room_by_eviction(&self.first).zip(self.room_by_eviction(&self.last));
         rooms.is_some_and(|(first, last)| last < AMPLE.min(first / 3))
@@ -93,6 +105,10 @@ fn evictions(reading: &Reading) -> Option<&Evictions> {
     }
 }
 
+fn is_replica(reading: &Reading) -> bool {
+    evictions(reading).is_some_and(|it| it.is_replica)
+}
+
 fn has_alarm(reading: &Reading) -> bool {
     matches!(reading.store, StoreState::Etcd { has_alarm: true, .. })
 }
@@ -100,12 +116,15 @@ fn has_alarm(reading: &Reading) -> bool {
 impl Headroom {
     pub(super) fn new(plan: &Plan, footprint: Arc<Footprint>, recorder: Arc<Recorder>) -> Self {
         let is_lock = |needed: &Capability| matches!(needed, Capability::Lock | Capability::NamedLocks);
+        let is_attached = plan.backend.kind().capabilities().is_attached();
+        let reaches_servers = |fault: &Fault| is_attached || matches!(fault, Fault::Drill(_));
         Headroom {
             footprint,
             recorder,
             clients: plan.concurrency,
             time_limit: plan.time_limit,
             may_overfill: plan.may_overfill,
+            can_promote: plan.schedule.faults().any(reaches_servers),
             has_expiring_keys: plan.client.is_some() || plan.workload.requires().iter().any(is_lock),
             state: Mutex::default(),
             exhausted: Interrupt::default(),
@@ -138,10 +157,12 @@ impl Headroom {
         let gauges = self.gauges();
         let looks = join_all(gauges.values().map(|gauge| self.first_look(gauge))).await;
         let has_reading = looks.iter().any(Result::is_ok);
+        let has_cache = looks.iter().flatten().any(|server| server.is_cache);
         let mut unreadable =
             gauges.is_empty().then(|| "the servers (only Redis and etcd show it)".to_owned());
         for (address, look) in gauges.into_keys().zip(looks) {
             let why = match look {
+                Ok(server) if !self.counts(&server.first, has_cache) => continue,
                 Ok(server) => {
                     self.refusal(&address, &server).map_or(Ok(()), Err)?;
                     let reading = server.first.clone();
@@ -160,9 +181,20 @@ impl Headroom {
             unreadable.get_or_insert(format!("{address} ({why})"));
             record_event(&self.recorder, &RoomEvent::Unreadable { server: address });
         }
+        if self.footprint.has_hidden_members() {
+            unreadable.get_or_insert("the other members (a proxy or discover=false hides them)".to_owned());
+        }
         Ok(unreadable.map(|what| {
             format!("cannot read the headroom of {what}, so the run cannot stop before a server is full or evicts keys")
         }))
+    }
+
+    /// Any failover makes a replica's limit apply to the run's data. The replicas of a cache are always full, and one
+    /// that is over its limit already is endangered by the run only if that promotes it.
+    fn counts(&self, reading: &Reading, has_cache: bool) -> bool {
+        let has_room = reading.limit.is_some_and(|limit| reading.used < limit);
+        let has_limit = reading.limit.is_some_and(|limit| limit > 0);
+        !is_replica(reading) || has_limit && !has_cache && (has_room || self.can_promote)
     }
 
     async fn first_look(&self, gauge: &SharedGauge) -> Result<Server, NoReading> {
@@ -222,12 +254,14 @@ impl Headroom {
             Some(_) => ("maxmemory", "refuse all writes", "raise maxmemory"),
             None => ("quota", "refuse all writes", make_room),
         };
+        let when = if is_replica(first) { "After a failover, the" } else { "The" };
+        let missing = first.used.saturating_add(budget.needed).saturating_sub(first.limit?);
         Some(format!(
-            "{address} uses {} of its {limit} of {}, and this run needs {} free. The run could make it {harm}; \
-             {remedy}. {offer}",
+            "{address} uses {} of its {limit} of {}, and this run needs {} more room. {when} run could make it \
+             {harm}; {remedy}. {offer}",
             size(first.used),
             size(first.limit?),
-            size(budget.needed)
+            size(missing)
         ))
     }
 
@@ -258,7 +292,10 @@ impl Headroom {
         // A replica can be promoted at any time.
         let Some(server) = state.servers.get(address) else { return WATCH };
         match server.allowed {
-            _ if self.may_overfill || server.budget.is_none() => LOOSE_WATCH,
+            _ if self.may_overfill => LOOSE_WATCH,
+            // An etcd shows its alarm even if it hides its quota.
+            _ if server.budget.is_none() && evictions(&server.last).is_none() => WATCH,
+            _ if server.budget.is_none() => LOOSE_WATCH,
             _ if server.is_cache && server.room_by_eviction(&server.last).is_none_or(|room| room > AMPLE) => {
                 LOOSE_WATCH
             }
@@ -278,6 +315,10 @@ impl Headroom {
         let now = self.advance();
         let mut state = self.state();
         let has_cache = state.servers.values().any(|server| server.is_cache);
+        if !state.servers.contains_key(address) && !self.counts(reading, has_cache) {
+            return;
+        }
+        let sent = state.sent;
         let server = state.servers.entry(address.to_owned()).or_insert_with(|| {
             // A promoted replica has not evicted yet, but has the data of its former primary.
             let is_cache =
@@ -302,14 +343,27 @@ impl Headroom {
         let is_harmed = self.record_harm(address, &before, server);
         server.allowed = match &server.budget {
             _ if self.may_overfill || server.allowed == Allowed::Nothing => return,
+            None if has_alarm(reading) => Allowed::Nothing,
             None => Allowed::Pace(Duration::ZERO),
             Some(_) if server.is_cache && server.runs_out_of_evictable_keys() => Allowed::Nothing,
-            Some(budget) if server.is_cache => budget.allows_in_cache(),
+            Some(budget) if server.is_cache => budget.allows_in_cache(sent, server.displaced()),
             Some(_) if is_harmed => Allowed::Nothing,
             Some(budget) => budget.allows(server.free(), now),
         };
         if server.allowed == Allowed::Nothing {
             self.exhausted.raise();
+        }
+    }
+
+    /// Takes in the argument of an operation. The readings of a cache are too rare to slow large operations in time.
+    pub(super) fn note_sent(&self, argument: &Value) {
+        let State { servers, sent, .. } = &mut *self.state();
+        sent.add(argument);
+        for server in servers.values_mut() {
+            let is_limited = server.is_cache && !self.may_overfill && server.allowed != Allowed::Nothing;
+            if let Some(budget) = server.budget.as_ref().filter(|_| is_limited) {
+                server.allowed = budget.allows_in_cache(*sent, server.displaced());
+            }
         }
     }
 
