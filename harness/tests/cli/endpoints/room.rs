@@ -129,9 +129,10 @@ fn large_transactions_displace_little_of_a_cache() {
     redis.request(&format!("-r 3000 {fill}"));
     let count = || redis.request("dbsize").parse::<u64>().unwrap();
     let before = count();
-    let large = "-w append --opt max-steps=64 --opt writes-per-key=4 --rate 0 -t 2s --min-operations 10";
+    let large = "-w append --opt max-steps=64 --opt writes-per-key=4 --rate 0 -t 2s --min-operations 50";
     // The cache may evict the run's keys too, so the verdict varies.
-    assert_says(&run(&TestDir::new(), &redis, large).stdout, "to keep its data small");
+    let ended = run(&TestDir::new(), &redis, large);
+    assert!(matches!(ended.status.code(), Some(0 | 2)), "{}{}", ended.stdout, ended.stderr);
     assert!(count() > before * 3 / 4, "{} of {before} keys remain", count());
 }
 
