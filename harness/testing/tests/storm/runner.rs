@@ -30,6 +30,8 @@ impl Runner {
         let output = File::create(dir.join("output")).unwrap();
         let mut command = command_in(&dir);
         command.arg("--ignored").arg(format!("cases::{case}"));
+        // ci/nightly sets this, and a case's output would then separate its name from its result.
+        command.env_remove("RUST_TEST_NOCAPTURE");
         command.current_dir(&dir).env("CASE_DIR", &dir).process_group(0);
         command.stdout(output.try_clone().unwrap()).stderr(output);
         Runner { child: command.spawn().unwrap(), dir }
