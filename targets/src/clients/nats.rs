@@ -3,6 +3,7 @@
 //! A bucket is a stream that keeps the last message of each subject, so each element and each message of
 //! a log has a subject of its own.
 
+mod absence;
 mod digest;
 pub(crate) mod members;
 mod wire;
@@ -14,7 +15,7 @@ use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use checkers::Value;
 use serde_json::{Value as Json, json};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use workloads::{Action, Capability, Op};
 
 use super::definite::{ErrorClass, NATS};
@@ -24,6 +25,7 @@ use super::protocol::{Connection, Protocol};
 use super::standing::{Part, Rebuff, Standing};
 use super::store::{Request, from_text, plain, to_text};
 use crate::types::{NodeStatus, ServerInfo};
+use absence::Absence;
 use wire::Wire;
 
 pub(crate) const DRIVER: Driver = Driver {
@@ -59,6 +61,7 @@ struct Nats {
     replicas: u8,
     /// Whether any replica may answer the read of a register.
     direct: bool,
+    absence: Arc<Absence>,
 }
 
 impl Nats {
@@ -70,6 +73,7 @@ impl Nats {
             run_name: settings.run_name(),
             replicas: settings.get("replicas").and_then(|text| text.parse().ok()).unwrap_or(1),
             direct: settings.reads == "direct",
+            absence: Arc::default(),
         }
     }
 
@@ -94,6 +98,7 @@ impl Nats {
             bucket,
             replicas: self.replicas,
             direct: self.direct,
+            absence: self.absence.clone(),
             has_published: false,
         })
     }
@@ -186,6 +191,7 @@ struct NatsConnection {
     bucket: String,
     replicas: u8,
     direct: bool,
+    absence: Arc<Absence>,
     has_published: bool,
 }
 
@@ -246,9 +252,14 @@ impl NatsConnection {
         &mut self,
         answer: Result<Value, ClientError>,
     ) -> Result<Value, ClientError> {
+        if answer.is_ok() {
+            self.absence.end();
+        }
         if answer.as_ref().is_err_and(|error| error.meaning == ErrorClass::NotHere) {
             self.has_published = false;
-            if self.state().await?["error"]["err_code"] == NO_STREAM {
+            if self.state().await?["error"]["err_code"] != NO_STREAM {
+                self.absence.end();
+            } else if self.absence.confirms_loss(Instant::now()) {
                 self.create_bucket().await?;
             }
         }
