@@ -2,7 +2,7 @@
 //!
 //! | part | place |
 //! |---|---|
-//! | The syntax of a point, the names of calls, and the traps | `harness/calls/src/` |
+//! | The syntax of a point, the names of calls, and the traps | `targets/calls/src/` |
 //! | Holding TCP segments, in the switch and in a container's packet queue | `harness/network/src/switch/{flows,watched}.rs`, `harness/network/src/netlink/host_calls.rs` |
 //! | Holding the bytes of a client | `targets/src/io/proxy/connection.rs` |
 //! | The calls and outages that a hunt tries next, and the runs that go on beside its jobs | `harness/src/drivers/hunt/own_code/`, `harness/src/drivers/hunt/lanes.rs` |

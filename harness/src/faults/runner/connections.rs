@@ -14,7 +14,7 @@
 //! | The proxy of the clients | `targets/src/io/proxy/{rule,connection}.rs` |
 //! | The switch between roles | `harness/network/src/switch/connections.rs` |
 //! | Refusing it where no carrier has it | `harness/src/engine/plan/faults/{connections,call_points}.rs` |
-//! | Its effect on a held call | `harness/calls/src/gate.rs`, `harness/network/src/switch/flows.rs`, `harness/src/faults/runner/call_points.rs` |
+//! | Its effect on a held call | `targets/calls/src/gate.rs`, `harness/network/src/switch/flows.rs`, `harness/src/faults/runner/call_points.rs` |
 //! | Hunts | `harness/src/drivers/hunt/choice.rs`, `harness/src/drivers/hunt/own_code/` |
 //! | The advice after a violation | `results/src/account/explanation/next_step.rs` |
 
