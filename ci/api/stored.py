@@ -5,7 +5,7 @@ from pathlib import Path
 
 DIRECTORY = Path(__file__).parent / "released"
 # No release offers the paths of these crates. Their items are offered only where another crate exports them.
-INTERNAL_CRATES = {"machines", "durations", "calls"}
+INTERNAL_CRATES = {"machines", "durations", "calls", "model"}
 
 
 def probes() -> dict[str, str]:

@@ -21,7 +21,6 @@ pub use crate::judgement::known::wanted::TO_ACCEPT;
 pub use crate::judgement::known::{Known, KnownName, NO_FAULTS, Seen};
 pub use crate::judgement::refutation::Refutation;
 pub use crate::judgement::rules::broken_rules::excused_assertion;
-pub use crate::judgement::rules::corrupt_answers::MISTAKE;
 pub use crate::judgement::rules::fault_effect::has_fault_name;
 pub use crate::judgement::rules::fault_exit::explaining_fault;
 pub use crate::judgement::rules::final_reads::{failed_final_read, has_final_read};
@@ -41,7 +40,7 @@ pub use crate::record::crash_cause::{
     Circumstances, CrashCause, Endings, ExitEvent, Exposure, ProtocolMistake,
 };
 pub use crate::record::deployment::{
-    Container, ContainerOrigin, Deployment, ReportedServer, STEP_LOG_PREFIX, Volume,
+    Container, ContainerOrigin, Deployment, ReportedServer, STEP_LOG_PREFIX, Volume, deployment_of,
 };
 pub use crate::record::early_end::{CAUSE, EarlyEnd, WithCause};
 pub use crate::record::failure_events::{BrokenInvariantEvent, FailedUpgradeEvent, SeveralPrimariesEvent};

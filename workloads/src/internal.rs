@@ -13,7 +13,7 @@ pub use crate::jobs::{FIRST_FINAL_JOB, job_duration};
 pub use crate::needs::Needs;
 pub use crate::outcome::{ErrorCause, OpError, Outcome};
 pub use crate::perform::Perform;
-pub use crate::refusal::{LOCK_LOST, STALE_TOKEN};
+pub use crate::refusal::{LOCK_LOST, STALE_TOKEN, is_contention};
 
 /// A store with broken and awkward behaviors, against which workloads are tested.
 pub mod reference {

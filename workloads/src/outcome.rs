@@ -2,50 +2,9 @@
 
 use std::pin::Pin;
 
-use checkers::{Extra, Value};
-
-pub(crate) const MISTAKE: &str = "client mistake: ";
-
-/// Why an operation did not succeed. The history has it as the `outcome` of a completion.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ErrorCause {
-    /// The system refused it correctly, because of what other clients did.
-    Contention,
-    /// The client program was not running.
-    ClientDown,
-    /// The system did not serve it.
-    Unserved,
-}
-
-impl ErrorCause {
-    /// The crate `results` reads these names.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            ErrorCause::Contention => "contention",
-            ErrorCause::ClientDown => "client-down",
-            ErrorCause::Unserved => "unserved",
-        }
-    }
-
-    /// Returns an error with this cause.
-    pub fn error(self, value: impl Into<Value>) -> OpError {
-        OpError { value: value.into(), cause: self }
-    }
-
-    /// Returns the fields of a completion with this cause.
-    pub fn with_error(self, error: Value) -> Box<Extra> {
-        Box::new(Extra { error: Some(error), outcome: Some(self.name().to_owned()), ..Extra::default() })
-    }
-}
-
-/// The error of an operation.
-#[derive(Clone, Debug, PartialEq)]
-pub struct OpError {
-    /// What the history records.
-    pub value: Value,
-    /// The cause as the client knows it. [`Outcome::cause`] has the last word.
-    pub cause: ErrorCause,
-}
+use checkers::Value;
+pub(crate) use model::answer::MISTAKE;
+pub use model::answer::{ErrorCause, OpError};
 
 /// The outcome of an operation: Jepsen's `ok`, `fail` or `info`.
 #[derive(Clone, Debug, PartialEq)]

@@ -21,13 +21,11 @@ fn is_defined_refusal(f: &str, error: &Value) -> bool {
         .is_some_and(|error| DEFINED_REFUSALS.contains(&error) || f == "acquire" && error.starts_with(HELD))
 }
 
-impl ErrorCause {
-    /// Returns whether a completion is a refusal by contention.
-    pub fn is_contention(completion: &Event) -> bool {
-        match completion.extra.as_ref().and_then(|extra| extra.outcome.as_deref()) {
-            Some(name) => name == ErrorCause::Contention.name(),
-            None => completion.error().is_some_and(|error| is_defined_refusal(completion.f.as_str(), error)),
-        }
+/// Returns whether a completion is a refusal by contention.
+pub fn is_contention(completion: &Event) -> bool {
+    match completion.extra.as_ref().and_then(|extra| extra.outcome.as_deref()) {
+        Some(name) => name == ErrorCause::Contention.name(),
+        None => completion.error().is_some_and(|error| is_defined_refusal(completion.f.as_str(), error)),
     }
 }
 
@@ -37,7 +35,7 @@ impl Outcome {
         use ErrorCause::{Contention, Unserved};
         Some(match self {
             Outcome::Ok(_) => return None,
-            Outcome::Fail(OpError { value, cause: Unserved }) if is_defined_refusal(&op.f, value) => {
+            Outcome::Fail(OpError { value, cause: Unserved, .. }) if is_defined_refusal(&op.f, value) => {
                 Contention
             }
             // An earlier attempt may have had an effect.

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use clock::{ClockFault, ProcessClock};
-use results::internal::CrashCause;
+use model::crash_cause::CrashCause;
 use targets::{ProcessSpec, Target, TargetOptions};
 
 use crate::agent::{AgentError, AgentNode, Pipe};

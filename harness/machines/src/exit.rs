@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use results::compose::exit_code;
+use model::exit_code;
 
 /// The outcome of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

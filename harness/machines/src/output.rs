@@ -7,8 +7,8 @@ use std::fmt::Display;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::os::fd::AsRawFd;
 
-pub use results::internal::rough_time;
-use results::text::visible_lines;
+pub use model::text::rough_time;
+use model::text::visible_lines;
 
 use crate::exit::Exit;
 
@@ -47,7 +47,7 @@ pub(crate) fn fitted(message: &str) -> String {
             is_code ^= c == '`';
             c == ' ' && !is_code
         });
-        results::text::fill(pieces, " ", width.saturating_sub(2)).join("\n  ")
+        model::text::fill(pieces, " ", width.saturating_sub(2)).join("\n  ")
     });
     lines.collect::<Vec<_>>().join("\n")
 }
@@ -69,7 +69,7 @@ pub fn width(stream: &impl AsRawFd) -> usize {
     unsafe { libc::ioctl(stream.as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
     let requested = std::env::var("COLUMNS").ok().and_then(|text| text.parse::<usize>().ok());
     let mut widths = requested.into_iter().chain([usize::from(size.ws_col)]);
-    widths.find(|width| *width > 0).unwrap_or(results::summary::WIDTH)
+    widths.find(|width| *width > 0).unwrap_or(model::text::WIDTH)
 }
 
 /// Returns `prefix` followed by `text`, wrapped at spaces. Continuation lines are indented by `indent`,
@@ -94,7 +94,7 @@ pub fn wrap(prefix: &str, indent: usize, text: &str) -> String {
 /// Like [`wrap`], but ends broken lines with a backslash so that a shell command can be pasted.
 pub fn wrap_command(prefix: &str, indent: usize, command: &str) -> String {
     let room = width(&std::io::stdout()).min(COLUMNS).saturating_sub(prefix.chars().count().max(indent));
-    let lines = results::text::wrap_command(command, room).join("\n");
+    let lines = model::text::wrap_command(command, room).join("\n");
     format!("{prefix}{}\n", lines.replace(" \\\n  ", &format!(" \\\n{:indent$}", "")))
 }
 

@@ -160,11 +160,6 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_recognize_the_mistakes_that_clients_record() {
-        assert_eq!(results::internal::MISTAKE, workloads::client::MISTAKE);
-    }
-
-    #[test]
     fn incomplete_run_is_unknown_and_names_the_missing_part() {
         assert_eq!(checked(COMPLETE_RUN).verdict, Verdict::Valid, "{}", checked(COMPLETE_RUN).reason);
         for (lines, reason) in [

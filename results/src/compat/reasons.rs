@@ -8,7 +8,7 @@ use crate::record::upgrade::sentences::{harness_failure, in_deployment, not_star
 impl StartFailure {
     /// Reads the error of one attempt to start a server.
     pub fn of_server(error: &str) -> Option<Self> {
-        not_started(error).map(|failure| failure.describe())
+        not_started(error).map(|failure| StartFailure::describing(&failure))
     }
 
     /// Returns whether the `reason` of a run reports such a failure.

@@ -17,6 +17,7 @@ use crate::record::early_end::EarlyEnd;
 use crate::record::early_end::RunError;
 use crate::record::exit_code;
 use crate::record::run_results::{FORMAT, RunResults};
+use crate::record::start_failure::StartFailure;
 use crate::record::stats::Stats;
 use crate::record::upgrade;
 use crate::text::words::later_failure;
@@ -53,7 +54,7 @@ pub fn compose(
         (RunError::Failed(cause), Unknown | Valid, _, _) => {
             let reason =
                 match EarlyEnd::stored(checkers).unwrap_or_else(|| upgrade::sentences::early_end(cause)) {
-                    EarlyEnd::NotStarted(failure) => failure.describe().reason(),
+                    EarlyEnd::NotStarted(failure) => StartFailure::describing(&failure).reason(),
                     _ => format!("The harness failed: {}", sentence(cause)),
                 };
             (Unknown, exit_code::HARNESS_FAILURE, reason)

@@ -27,7 +27,6 @@ pub(crate) mod crash_cause;
 pub(crate) mod deployment;
 pub(crate) mod early_end;
 pub(crate) mod evidence;
-pub mod exit_code;
 pub(crate) mod expectation;
 pub(crate) mod failure_events;
 pub(crate) mod fault_classes;
@@ -57,3 +56,5 @@ pub mod store;
 pub(crate) mod stored_plan;
 pub(crate) mod upgrade;
 pub(crate) mod user_tests;
+
+pub use model::exit_code;

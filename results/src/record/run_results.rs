@@ -131,7 +131,7 @@ impl StartFailure {
     /// Returns the failure that ended the run during deployment, unless the harness caused it.
     pub fn of(results: &RunResults) -> Option<Self> {
         match results.early_end()? {
-            EarlyEnd::NotStarted(failure) => Some(failure.describe()),
+            EarlyEnd::NotStarted(failure) => Some(StartFailure::describing(&failure)),
             _ => None,
         }
     }

@@ -5,6 +5,9 @@ use std::hash::Hash;
 
 use checkers::Value;
 
+pub use model::text::rough_time;
+pub(crate) use model::text::upper_first;
+
 use crate::text::{natural_key, visible};
 
 /// Limits in bytes.
@@ -34,15 +37,6 @@ pub fn size(bytes: u64) -> String {
     match bytes >> 10 {
         kib @ 0..1024 => format!("{kib} KiB"),
         kib => format!("{:.1} MiB", kib as f64 / 1024.0),
-    }
-}
-
-/// Formats a long time, such as `4 min 10 s`.
-pub fn rough_time(seconds: u64) -> String {
-    match seconds {
-        0..60 => format!("{seconds} s"),
-        60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
-        _ => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
     }
 }
 
@@ -136,9 +130,4 @@ pub fn cause_line<'a>(lines: impl DoubleEndedIterator<Item = &'a str> + Clone) -
         !line.starts_with([' ', '\t']) && ["Error", "Exception", "panic:"].iter().any(|it| line.contains(it))
     };
     lines.clone().rfind(is_cause).or_else(|| lines.last()).map(str::trim)
-}
-
-/// Capitalizes the first letter of any text.
-pub(crate) fn upper_first(text: &str) -> String {
-    text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)).collect()
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use checkers::{Event, EventType};
 use tokio::time::Instant;
 use workloads::generator::per_second;
-use workloads::internal::ErrorCause;
 
 #[doc(hidden)]
 pub use crate::compat::backoff::*;
@@ -90,7 +89,7 @@ pub fn pause_after(completion: &Event) -> Option<Duration> {
 pub fn is_refusal(completion: &Event) -> bool {
     match completion.event_type {
         EventType::Invoke | EventType::Ok => false,
-        EventType::Fail => !ErrorCause::is_contention(completion),
+        EventType::Fail => !workloads::internal::is_contention(completion),
         EventType::Info => true,
     }
 }

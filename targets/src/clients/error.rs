@@ -19,11 +19,13 @@ pub struct ClientError {
     pub reason: String,
     /// What the error says about the system.
     pub cause: ErrorCause,
+    /// The code with which the server has answered.
+    pub code: Option<String>,
 }
 
 impl ClientError {
     pub(crate) fn new(meaning: ErrorClass, reason: String) -> Self {
-        ClientError { meaning, reason, cause: ErrorCause::Unserved }
+        ClientError { meaning, reason, cause: ErrorCause::Unserved, code: None }
     }
 
     /// Creates a definite error for a request that was never sent.
@@ -51,6 +53,11 @@ impl ClientError {
         if is_contention { ClientError { cause: ErrorCause::Contention, ..self } } else { self }
     }
 
+    /// Adds the code with which the server has answered.
+    pub(crate) fn with_code(self, code: impl ToString) -> Self {
+        ClientError { code: Some(code.to_string()), ..self }
+    }
+
     /// Creates the error of a compare-and-set that did not find the expected value.
     pub(crate) fn cas_mismatch() -> Self {
         Self::refused(workloads::client::CAS_MISMATCH)
@@ -59,7 +66,8 @@ impl ClientError {
     /// Classifies a Redis error reply, including its leading error code.
     pub(crate) fn redis(text: &str) -> Self {
         let text = script_error(text).unwrap_or(text);
-        Self::classify(REDIS, text, text.to_owned())
+        let code = text.split(' ').next().unwrap_or_default();
+        Self::classify(REDIS, text, text.to_owned()).with_code(code)
     }
 
     /// Classifies an etcd error by its message.
@@ -70,12 +78,13 @@ impl ClientError {
     /// Classifies a PostgreSQL error by its SQLSTATE.
     pub(crate) fn postgres(state: &str, message: &str) -> Self {
         let is_contention = POSTGRES_CONTENTION.contains(&state);
-        Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})")).contention_if(is_contention)
+        let error = Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})"));
+        error.with_code(state).contention_if(is_contention)
     }
 
     /// Classifies an error by its number. The entries of `table` end with a colon.
     pub(super) fn numbered(table: ErrorTable, code: i64, message: &str) -> Self {
-        Self::classify(table, &format!("{code}:"), format!("{message} (error {code})"))
+        Self::classify(table, &format!("{code}:"), format!("{message} (error {code})")).with_code(code)
     }
 
     /// Classifies `error` by the first matching prefix in `table`.
@@ -88,19 +97,19 @@ impl ClientError {
 
     /// Returns the outcome of an operation that ended with this error. A read cannot have had an effect.
     pub(crate) fn into_outcome(self, is_read_only: bool) -> Outcome {
-        let error = self.cause.error(self.reason);
+        let error = OpError { value: self.reason.into(), cause: self.cause, code: self.code };
         if self.meaning == Doubtful && !is_read_only { Outcome::Info(error) } else { Outcome::Fail(error) }
     }
 
     /// Returns the result of an operation that is one request of another operation.
     pub(crate) fn result_of(outcome: Outcome) -> Result<Value, Self> {
-        let (meaning, OpError { value, cause }) = match outcome {
+        let (meaning, OpError { value, cause, code }) = match outcome {
             Outcome::Ok(answer) => return Ok(answer),
             Outcome::Fail(error) => (Refused, error),
             Outcome::Info(error) => (Doubtful, error),
         };
         let reason = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        Err(ClientError { meaning, reason, cause })
+        Err(ClientError { meaning, reason, cause, code })
     }
 }
 

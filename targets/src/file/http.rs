@@ -158,14 +158,15 @@ fn interpret(rule: &Rule, answered: &Answered, templates: &Templates) -> Result<
         Meaning::Absent => return Ok(Value::Nil),
         Meaning::Refused => {
             let has_lost = reply.holds(&rule.outcomes.contention, templates, scope) == Ok(Some(true));
-            return Err(ClientError::refused(reply.brief()).contention_if(has_lost));
+            return Err(ClientError::refused(reply.brief()).with_code(reply.status).contention_if(has_lost));
         }
-        Meaning::Elsewhere => return Err(ClientError::unsent(reply.brief())),
-        Meaning::Unknown => return Err(ClientError::unanswered(reply.brief())),
+        Meaning::Elsewhere => return Err(ClientError::unsent(reply.brief()).with_code(reply.status)),
+        Meaning::Unknown => return Err(ClientError::unanswered(reply.brief()).with_code(reply.status)),
         Meaning::Unlisted => {
             let hint =
                 if reply.status == ACCEPTED { "; if 202 means that it is done, list it in `ok`" } else { "" };
-            return Err(ClientError::unanswered(format!("unclassified: {}{hint}", reply.brief())));
+            let error = ClientError::unanswered(format!("unclassified: {}{hint}", reply.brief()));
+            return Err(error.with_code(reply.status));
         }
     }
     let value = match (&rule.value, &reply.json) {

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use model::text::shorten;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use results::text::shorten;
 use serde_json::Value;
 
 /// The time limit of one call. `--request-timeout` would make kubectl ignore a pod's service account.

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use results::internal::NotStarted;
+use model::start_failure::NotStarted;
 use serde_json::{Value as Json, json};
 use targets::adapter::Adapter;
 use targets::formation::Formation;

@@ -16,9 +16,9 @@ use std::time::Duration;
 use clock::{ClockError, ClockFault, ProcessClock};
 use disk::Disk;
 use disk::internal::SyncObserver;
+use model::crash_cause::CrashCause;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use results::internal::CrashCause;
 use serde::{Deserialize, Serialize};
 use targets::target::Launch;
 use targets::{ProcessSpec, Program, StopSignal};
@@ -553,7 +553,7 @@ pub(crate) fn log_tail_before(log: &Path, length: u64, successor: Option<u64>) -
     let own_bytes = usize::try_from(end.saturating_sub(length)).unwrap_or(usize::MAX);
     let later = later.get(..own_bytes).unwrap_or(&later);
     // The last lines can reach the log after the news of the next start.
-    tail_until(log, if results::internal::has_trace(later) { end } else { length.min(end) })
+    tail_until(log, if model::text::stack_trace::has_trace(later) { end } else { length.min(end) })
 }
 
 fn tail_until(log: &Path, end: u64) -> String {
@@ -568,7 +568,7 @@ fn tail_until(log: &Path, end: u64) -> String {
     let tail = read().unwrap_or_default();
     let text = String::from_utf8_lossy(&tail);
     let lines: Vec<&str> = text.lines().collect();
-    results::internal::last_with_traces(&lines, TAIL_LINES).join("\n")
+    model::text::stack_trace::last_with_traces(&lines, TAIL_LINES).join("\n")
 }
 
 #[cfg(test)]

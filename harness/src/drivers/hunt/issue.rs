@@ -6,8 +6,8 @@ use std::path::Path;
 use checkers::History;
 use results::headline::{anomaly, quoted};
 use results::internal::{
-    Deployment, Failure, FailureKind, Finding, escaped, fenced, moment, power_failures, promise,
-    reported_anomalies, scenario_cases, script_name,
+    Failure, FailureKind, Finding, escaped, fenced, moment, power_failures, promise, reported_anomalies,
+    scenario_cases, script_name,
 };
 use results::nemesis::events::{CommandEvent, FromValue, ProofEvent, ServerEvent, phase};
 use results::nemesis::{NemesisLog, Outcome};
@@ -145,7 +145,9 @@ impl Issue<'_> {
         let mut versions: BTreeSet<String> =
             servers.filter_map(|it| Some(format!("{} {}", it.product?, it.version?))).collect();
         if versions.is_empty() {
-            let containers = Deployment::of(log).into_iter().flat_map(|deployment| deployment.containers);
+            let containers = results::internal::deployment_of(log)
+                .into_iter()
+                .flat_map(|deployment| deployment.containers);
             versions.extend(containers.map(|container| container.image));
         }
         let version = match Vec::from_iter(versions).join(", ") {

@@ -142,7 +142,7 @@ impl TrialClient<'_> {
         };
         let used = self.open.as_ref().and_then(|client| client.last_node()).filter(|node| !node.is_empty());
         let node = used.map_or_else(|| subject.plan.nodes[self.home].clone(), ToString::to_string);
-        let extra = cause.zip(error.clone()).map(|(cause, error)| cause.with_error(error));
+        let extra = cause.zip(error.clone()).map(|(cause, error)| cause.error(error).into_fields());
         let position =
             subject.record(Event { node: Some(node.as_str().into()), extra, ..event(outcome, &value) });
         self.has_failed = outcome == EventType::Fail;

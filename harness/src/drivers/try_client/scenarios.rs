@@ -80,7 +80,7 @@ async fn perform<'a>(director: &mut Director, subject: &'a Subject<'a>, began: I
                 let exchange = client.ask(&op).await;
                 let value = if exchange.outcome == EventType::Ok { exchange.value } else { op.value };
                 let mut event = Event::new(now(), process, exchange.outcome, op.f, value);
-                event.extra = exchange.error.map(|error| ErrorCause::Unserved.with_error(error));
+                event.extra = exchange.error.map(|error| ErrorCause::Unserved.error(error).into_fields());
                 director.update(THREAD, &event);
             }
             Next::Pending(Some(time)) => tokio::time::sleep_until(began + Duration::from_nanos(time)).await,

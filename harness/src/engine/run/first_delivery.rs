@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use checkers::{Event, EventType, Value};
-use workloads::client::MISTAKE;
 use workloads::{Context, Generator, Next, Op, Thread};
 
 use crate::faults::runner::parts::{Delivery, Parts};
@@ -83,7 +82,7 @@ impl Generator for FirstDelivery {
                 self.turn += 1;
                 self.ready_at = Some(event.time + 4 * PAUSE);
                 let error = event.extra.as_ref().and_then(|extra| extra.error.as_ref()?.as_str());
-                self.has_mistake = error.is_some_and(|error| error.starts_with(MISTAKE));
+                self.has_mistake = error.and_then(model::answer::mistake).is_some();
             }
         }
     }

@@ -19,7 +19,7 @@ use targets::clients::external::Programs;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use workloads::client::CRASH;
-use workloads::internal::Outcome;
+use workloads::internal::{OpError, Outcome};
 use workloads::{Client, Context, Generator, Next, Op, Thread};
 
 use crate::engine::patience::Patience;
@@ -415,15 +415,15 @@ impl Worker {
                 .filter(|node| !node.as_str().is_empty());
             let (event_type, value, error) = match outcome {
                 Outcome::Ok(value) => (EventType::Ok, value, None),
-                Outcome::Fail(error) => (EventType::Fail, call.op.value, Some(error.value)),
-                Outcome::Info(error) => (EventType::Info, call.op.value, Some(error.value)),
+                Outcome::Fail(error) => (EventType::Fail, call.op.value, Some(error)),
+                Outcome::Info(error) => (EventType::Info, call.op.value, Some(error)),
             };
             if event_type == EventType::Info {
                 // The next process needs a new connection, because this one may still deliver a late
                 // answer. A program whose library reconnects hands its client on to that process.
                 self.client = None;
             }
-            let extra = cause.zip(error).map(|(cause, error)| cause.with_error(error));
+            let extra = cause.zip(error).map(|(cause, error)| OpError { cause, ..error }.into_fields());
             let event = Event { time: 0, process: call.process, event_type, f, value, node, extra };
             let event = self.recorder.record(event);
             let pause = backoff::pause_after(&event).or(self.pause_for_dead_node(&event));

@@ -10,7 +10,7 @@ use machines::interrupt::Interrupt;
 use results::nemesis::events::PacingEvent;
 use results::service::ProgressRules;
 use serde_json::json;
-use workloads::internal::ErrorCause;
+use workloads::internal::is_contention;
 use workloads::{Context, Generator, Next, Thread};
 
 use super::backlog;
@@ -137,9 +137,7 @@ impl<G: Generator> Generator for UnderFaults<G> {
                     self.parts.work().note_change(node.as_str(), invoked);
                 }
             }
-            EventType::Fail if event.f == *"acquire" && ErrorCause::is_contention(event) => {
-                self.status.note_refusal()
-            }
+            EventType::Fail if event.f == *"acquire" && is_contention(event) => self.status.note_refusal(),
             _ => {}
         }
     }

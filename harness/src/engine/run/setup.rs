@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use checkers::{Event, EventType, Name};
 use results::text::{shorten, visible};
-use workloads::client::MISTAKE;
 use workloads::{Context, Generator, Next, Op, Operation, Thread};
 
 const MAX_OPERATIONS: u32 = 100_000;
@@ -109,7 +108,7 @@ impl<G: Generator> Generator for SetUp<G> {
                 let error = error.as_str().map_or_else(|| error.to_string(), str::to_owned);
                 let (f, error) = (&event.f, visible(&shorten(&error, 300)).to_string());
                 let waited = Duration::from_nanos(event.time.saturating_sub(current.began));
-                if error.starts_with(MISTAKE) {
+                if model::answer::mistake(&error).is_some() {
                     self.error = Some(error);
                 } else if event.event_type == EventType::Info && !self.repeatable.contains(f) {
                     self.error = Some(format!(

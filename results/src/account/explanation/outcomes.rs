@@ -76,7 +76,7 @@ pub(super) fn explain(record: &Record<'_>) -> Explanation {
 
 fn not_completed(record: &Record<'_>, reason: &str) -> Explanation {
     let (title, next) = match record.results.early_end().unwrap_or(EarlyEnd::Harness) {
-        EarlyEnd::NotStarted(failure) => return not_started(record, &failure.describe()),
+        EarlyEnd::NotStarted(failure) => return not_started(record, &StartFailure::describing(&failure)),
         EarlyEnd::GeneratorProgram => (
             "The generator program failed",
             "Read generator.log in the run directory, and correct the program",

@@ -7,7 +7,7 @@ use checkers::{EventType, History, OpStatus, Operation};
 
 use crate::account::contrast::Contrast;
 use crate::record::addresses::Addresses;
-use crate::record::deployment::Deployment;
+use crate::record::deployment::{Deployment, deployment_of};
 use crate::record::evidence::quoted;
 use crate::record::lanes::Clients;
 use crate::record::nemesis::NemesisLog;
@@ -40,7 +40,7 @@ impl<'a> Record<'a> {
             plan: results.plan(),
             history,
             log,
-            deployment: Deployment::of(log),
+            deployment: deployment_of(log),
             addresses: Addresses::of(log),
             timed,
             clients: OnceCell::new(),

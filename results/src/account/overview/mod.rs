@@ -34,7 +34,7 @@ use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::timeouts::Timeouts;
 pub use crate::record::addresses::Addresses;
 use crate::record::check_results::{MAIN_ERROR, SERVICE};
-use crate::record::deployment::Deployment;
+use crate::record::deployment::{Deployment, deployment_of};
 use crate::record::exit_code;
 use crate::record::failure_events::BrokenInvariantEvent;
 use crate::record::lanes::Clients;
@@ -149,7 +149,7 @@ impl Overview {
                 .notes
                 .push("The partitions cut off only clients, and never separated the servers.".to_owned());
         }
-        let deployment = Deployment::of(&log);
+        let deployment = deployment_of(&log);
         // The servers that Stormglass configures have timeouts that fit its faults.
         if deployment.is_some() && results.exit_code == exit_code::VALID {
             explanation.notes.extend(servers::untested_failover(&servers, &log, plan.fault_interval_ms));

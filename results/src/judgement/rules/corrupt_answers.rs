@@ -8,8 +8,6 @@ use checkers::{CheckResult, EventType, History};
 use crate::judgement::failure::Failure;
 use crate::judgement::kind::FailureKind;
 
-/// How the error of such an operation begins in a history.
-pub const MISTAKE: &str = "client mistake: ";
 /// The name of this check in the results.
 pub(crate) const NAME: &str = "clients";
 
@@ -19,7 +17,7 @@ pub(crate) fn check(history: &History) -> Option<CheckResult> {
     let mut count = 0;
     let mut by_operation = BTreeMap::new();
     for event in history.events().filter(|event| event.event_type == EventType::Info) {
-        let Some(mistake) = event.error().and_then(|error| error.as_str()?.strip_prefix(MISTAKE)) else {
+        let Some(mistake) = event.error().and_then(|error| model::answer::mistake(error.as_str()?)) else {
             continue;
         };
         first.get_or_insert(mistake);

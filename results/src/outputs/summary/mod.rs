@@ -14,7 +14,7 @@ use crate::record::run_results::RunResults;
 use crate::text::{shorten, visible};
 
 /// The line width if the output is not a terminal. Longer paths and command arguments are never split.
-pub const WIDTH: usize = 100;
+pub const WIDTH: usize = model::text::WIDTH;
 /// The maximum number of items in a list.
 const MAX_LISTED: usize = 5;
 const MAX_TABLE_ROWS: usize = 30;

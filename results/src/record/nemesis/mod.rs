@@ -37,7 +37,7 @@ use crate::text::natural_key;
 
 /// The key in a heal event's evidence that explains why an active fault had no effect. Such a fault
 /// counts as skipped.
-pub const NO_EFFECT: &str = "no_effect";
+pub const NO_EFFECT: &str = model::names::NO_EFFECT;
 
 /// The key in an install event's evidence for the time that the injection took. Such a fault is dated from the
 /// start of its injection, but is certainly in force only from its end.

@@ -21,7 +21,7 @@ pub const LOG_TIMES: &str = "log-times.jsonl";
 /// The latest counters of the run, from which `stormglass serve` builds its metrics.
 pub const METRICS: &str = "metrics.json";
 /// A directory with one subdirectory per node.
-pub const NODES: &str = "nodes";
+pub const NODES: &str = model::names::NODES;
 /// A directory with one subdirectory per later check.
 pub const CHECKS: &str = "checks";
 /// The symlink to the newest run.

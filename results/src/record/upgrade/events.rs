@@ -47,7 +47,9 @@ impl Heal {
     pub(crate) fn not_started(&self) -> Option<StartFailure> {
         let stored =
             self.evidence.as_ref().and_then(|it| NotStarted::deserialize(it.get(NotStarted::KEY)?).ok());
-        stored.or_else(|| not_started(self.reason.as_ref()?)).map(|failure| failure.describe())
+        stored
+            .or_else(|| not_started(self.reason.as_ref()?))
+            .map(|failure| StartFailure::describing(&failure))
     }
 }
 

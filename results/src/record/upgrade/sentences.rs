@@ -4,7 +4,6 @@
 
 use checkers::stats::Stats;
 
-use crate::record::crash_cause::{CrashCause, ProtocolMistake};
 use crate::record::early_end::EarlyEnd;
 use crate::record::start_failure::NotStarted;
 
@@ -50,37 +49,6 @@ pub(crate) fn not_started(error: &str) -> Option<NotStarted> {
     };
     let log_tail = log.split_once('\n').map_or("", |(_, tail)| tail).to_owned();
     Some(NotStarted::Server { node, address, reason: what.to_owned(), log_tail })
-}
-
-impl CrashCause {
-    /// Reads the `status` of a crash. Returns the name of the process too, unless that is the server.
-    pub fn of_old_status(status: &str) -> (Option<String>, Self) {
-        // Only the history of another tool has any other status.
-        Self::of_known_status(status).unwrap_or_else(|| (None, CrashCause::signal(status)))
-    }
-
-    fn of_known_status(status: &str) -> Option<(Option<String>, Self)> {
-        if let Some(mistake) = status.strip_prefix("protocol error: it ") {
-            let (text, remedy) = mistake.rsplit_once("; ").unwrap_or((mistake, ""));
-            let what = text.split([':', ';', '(']).next().unwrap_or_default().trim_end().to_owned();
-            let mistake = ProtocolMistake { what, text: text.to_owned(), remedy: remedy.to_owned() };
-            return Some((None, CrashCause::Mistake(mistake)));
-        }
-        let (process, status) = match status.strip_prefix("process `").and_then(|it| it.split_once("`: ")) {
-            Some((name, status)) => (Some(name.to_owned()), status),
-            None => (None, status),
-        };
-        if let Some(name) = status.strip_prefix("killed by ") {
-            return Some((process, CrashCause::signal(name)));
-        }
-        let exit = status.strip_prefix("exit code ")?;
-        let cause = match exit.split_once(", ") {
-            Some(("101", reason)) => CrashCause::Panic { reason: reason.to_owned() },
-            Some((code, reason)) => CrashCause::Abort { code: code.parse().ok()?, reason: reason.to_owned() },
-            None => CrashCause::Exit { code: exit.parse().ok()? },
-        };
-        Some((process, cause))
-    }
 }
 
 /// Parts of the errors that these versions took for contention.
@@ -137,6 +105,7 @@ pub(crate) fn subject_in_old_text(text: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::crash_cause::CrashCause;
     use crate::record::start_failure::StartFailure;
 
     #[test]
@@ -160,7 +129,10 @@ mod tests {
             ("node n1: the agent is gone", ""),
         ] {
             let cause = format!("deploying db failed: {error}");
-            assert_eq!(in_deployment(&cause).map(|it| it.describe().reason()).unwrap_or_default(), reason);
+            assert_eq!(
+                in_deployment(&cause).map(|it| StartFailure::describing(&it).reason()).unwrap_or_default(),
+                reason
+            );
             for stored in [reason, &format!("The harness failed: {cause}")] {
                 assert_eq!(StartFailure::is_reason(stored), !reason.is_empty(), "{stored}");
             }

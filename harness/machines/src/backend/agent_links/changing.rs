@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use calls::{Ends, Order, Report, Watch};
+use model::names::NO_EFFECT;
 use network::{CLIENTS, Partition};
-use results::nemesis::NO_EFFECT;
 use serde_json::json;
 use targets::internal::attached::Activity;
 use tokio::sync::Mutex;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use results::internal::{Container, Deployment, ReportedServer};
+use model::deployment::{Container, Deployment, ReportedServer};
 use targets::internal::attached::{ServiceOutline, target_for};
 use targets::internal::secret_in;
 

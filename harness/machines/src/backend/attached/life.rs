@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use model::crash_cause::CrashCause;
 use nix::sys::signal::Signal;
-use results::internal::CrashCause;
 use targets::internal::RestartPolicy;
 use tokio::time::Instant;
 

@@ -144,7 +144,7 @@ impl Source {
     }
 
     /// Corrects what the members of a private copy have said about themselves.
-    pub fn describe_original(&self, deployment: &mut results::internal::Deployment) {
+    pub fn describe_original(&self, deployment: &mut model::deployment::Deployment) {
         if let Source::Compose(project) = self {
             project.describe_original(deployment);
         }

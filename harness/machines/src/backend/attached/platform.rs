@@ -72,7 +72,7 @@ pub(super) enum Profiles {
 /// What a platform knows about a member.
 pub(super) struct Inspected {
     /// It has one container, whose command still has its secrets.
-    pub(super) deployment: results::internal::Deployment,
+    pub(super) deployment: model::deployment::Deployment,
     /// The names and values of its variables. They must never be stored.
     pub(super) environment: Vec<(String, String)>,
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::DirEntry;
 use std::io::ErrorKind;
 
-use results::text::shorten;
+use model::text::shorten;
 use serde_json::{Value as Json, json};
 
 use crate::nodes::clocks::Family;

@@ -135,9 +135,9 @@ impl Cluster {
 
     /// Asks what the members run. Their commands can have secrets.
     #[doc(hidden)]
-    pub async fn deployment(&self) -> results::internal::Deployment {
+    pub async fn deployment(&self) -> model::deployment::Deployment {
         let asked = self.nodes.iter().map(|handle| handle.node.perform(Task::Member(MemberTask::Describe)));
-        let mut all = results::internal::Deployment::default();
+        let mut all = model::deployment::Deployment::default();
         for answer in futures_all(asked).await {
             if let Ok(Answer::Done(one)) = answer {
                 all.merge(serde_json::from_value(one).unwrap_or_default());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use results::internal::NotStarted;
+use model::start_failure::NotStarted;
 use targets::internal::Role;
 use thiserror::Error;
 

@@ -8,7 +8,7 @@ mod place;
 
 use std::path::Path;
 
-use results::internal::{CaughtCall, Container, Deployment, escaped, fenced};
+use results::internal::{CaughtCall, Container, escaped, fenced};
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 use results::text::visible_lines;
 
@@ -69,7 +69,7 @@ pub(super) fn write(
 ) -> std::io::Result<Option<String>> {
     // An earlier version of the case may have had steps.
     let _ = std::fs::remove_file(folder.join(place::OVERRIDE_FILE));
-    let Some(deployment) = Deployment::of(log) else { return Ok(None) };
+    let Some(deployment) = results::internal::deployment_of(log) else { return Ok(None) };
     let explanation = &case_run.account.explanation;
     let mut related = explanation
         .faults

@@ -50,7 +50,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use results::text::shorten;
+use model::text::shorten;
 use serde_json::Value as Json;
 use targets::internal::attached::ServiceOutline;
 

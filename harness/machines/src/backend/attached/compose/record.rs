@@ -6,8 +6,8 @@ use bollard::Docker;
 use bollard::models::ContainerSummary;
 use bollard::query_parameters::LogsOptionsBuilder;
 use futures_util::StreamExt;
-use results::internal::{ContainerOrigin, Deployment, STEP_LOG_PREFIX};
-use results::store::file::NODES;
+use model::deployment::{ContainerOrigin, Deployment, STEP_LOG_PREFIX};
+use model::names::NODES;
 
 use super::Project;
 use crate::backend::attached::engine::SERVICE;

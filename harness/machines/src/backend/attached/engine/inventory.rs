@@ -8,7 +8,7 @@ use bollard::container::LogOutput;
 use bollard::exec::{CreateExecOptions, StartExecResults};
 use bollard::models::MountPoint;
 use futures_util::StreamExt;
-use results::internal::{Container, ContainerOrigin, Deployment, Volume};
+use model::deployment::{Container, ContainerOrigin, Deployment, Volume};
 
 use super::{Engine, NUMBER, Ownership, SERVICE};
 use crate::backend::attached::platform::{Inspected, Inventory, Member};

@@ -1,7 +1,7 @@
 //! What a cluster says about a pod.
 
 use async_trait::async_trait;
-use results::internal::{Container, ContainerOrigin, Deployment, Volume};
+use model::deployment::{Container, ContainerOrigin, Deployment, Volume};
 use serde_json::Value as Json;
 
 use super::Cluster;

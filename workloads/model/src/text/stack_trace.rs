@@ -8,7 +8,7 @@ const KEPT: usize = 3;
 const MAX_MESSAGE_LINES: usize = 50;
 
 /// Recognizes the first frame of a Python exception that no function has caught.
-pub(crate) fn is_python_top_frame(line: &str) -> bool {
+pub fn is_python_top_frame(line: &str) -> bool {
     [", in <module>", ", in _run_module_as_main"].iter().any(|name| line.ends_with(name))
 }
 
@@ -21,12 +21,12 @@ fn is_go_place(line: &str) -> bool {
 }
 
 /// Removes the `[NAME] ` with which the lines of a node's further processes begin.
-pub(crate) fn without_process_name(line: &str) -> &str {
+pub fn without_process_name(line: &str) -> &str {
     line.strip_prefix('[').and_then(|rest| rest.split_once("] ")).map_or(line, |(_, rest)| rest)
 }
 
 /// Returns for each line whether it is part of a stack trace.
-pub(crate) fn frames(lines: &[&str]) -> Vec<bool> {
+pub fn frames(lines: &[&str]) -> Vec<bool> {
     let is_goroutine = |line: &str| line.starts_with("goroutine ") && line.ends_with("]:");
     // Rust's frames, and the properties of an error in Node.js, are only recognizable by the line before them.
     let mut is_in_block = false;
@@ -48,7 +48,7 @@ pub(crate) fn frames(lines: &[&str]) -> Vec<bool> {
 }
 
 /// Returns for each line whether it is a frame of a Python traceback, or the source that a frame quotes.
-pub(crate) fn python_frames(lines: &[&str]) -> Vec<bool> {
+pub fn python_frames(lines: &[&str]) -> Vec<bool> {
     let mut is_in_frame = false;
     let is_frame = |line: &&str| {
         is_in_frame = line.starts_with("  File \"") || is_in_frame && line.starts_with("    ");
@@ -58,13 +58,13 @@ pub(crate) fn python_frames(lines: &[&str]) -> Vec<bool> {
 }
 
 /// Returns a line of a Python `ExceptionGroup` without its margin, or `None` for any other line.
-pub(crate) fn in_group(line: &str) -> Option<&str> {
+pub fn in_group(line: &str) -> Option<&str> {
     let text = line.strip_prefix("  ")?.trim_start().strip_prefix('|')?;
     Some(text.strip_prefix(' ').unwrap_or(text))
 }
 
 /// Returns whether a line begins or ends a member of an `ExceptionGroup`.
-pub(crate) fn is_group_border(line: &str) -> bool {
+pub fn is_group_border(line: &str) -> bool {
     line.starts_with("  ") && line.trim_start().starts_with("+-") && line.ends_with("--------")
 }
 
@@ -100,7 +100,7 @@ pub fn last_with_traces<'a, 'l>(lines: &'a [&'l str], count: usize) -> &'a [&'l 
 
 /// Shortens each long stack trace to its start. The last line of the log stays. Of a chain of causes in Java, only
 /// the last keeps any frames.
-pub(crate) fn abridged<'l>(lines: &[&'l str]) -> Vec<&'l str> {
+pub fn abridged<'l>(lines: &[&'l str]) -> Vec<&'l str> {
     let (mut kept, mut depth) = (Vec::new(), 0);
     for (at, (line, is_frame)) in lines.iter().zip(frames(lines)).enumerate() {
         if is_frame && line.is_empty() {

@@ -1,0 +1,71 @@
+//! What a client knows about an operation that did not succeed. The history has it beside the error.
+
+use checkers::{Extra, Value};
+
+/// How the error of an answer begins that does not fit its request. It is a code of the client protocol.
+pub const MISTAKE: &str = "client mistake: ";
+/// The field of a completion with the protocol's code for its error, such as `503`, `READONLY` or `40001`.
+const CODE: &str = "code";
+
+/// Why an operation did not succeed. The history has it as the `outcome` of a completion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorCause {
+    /// The system refused it correctly, by its own rules or because of what other clients did.
+    Contention,
+    /// The client program was not running.
+    ClientDown,
+    /// The system did not serve it.
+    Unserved,
+}
+
+impl ErrorCause {
+    /// Returns its name in the history.
+    pub fn name(self) -> &'static str {
+        match self {
+            ErrorCause::Contention => "contention",
+            ErrorCause::ClientDown => "client-down",
+            ErrorCause::Unserved => "unserved",
+        }
+    }
+
+    /// Returns an error with this cause.
+    pub fn error(self, value: impl Into<Value>) -> OpError {
+        OpError { value: value.into(), cause: self, code: None }
+    }
+}
+
+/// The error of an operation.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OpError {
+    /// The error as the client got it.
+    pub value: Value,
+    /// The cause as the client knows it. A workload can define further refusals.
+    pub cause: ErrorCause,
+    /// The protocol's code, if the client knows the protocol.
+    pub code: Option<String>,
+}
+
+impl OpError {
+    /// Returns the fields of a completion with this error.
+    pub fn into_fields(self) -> Box<Extra> {
+        let mut fields = Extra {
+            error: Some(self.value),
+            outcome: Some(self.cause.name().to_owned()),
+            ..Extra::default()
+        };
+        if let Some(code) = self.code {
+            fields.other.insert(CODE.to_owned(), code.into());
+        }
+        Box::new(fields)
+    }
+}
+
+/// Returns the protocol's code among the fields of a completion.
+pub fn code(fields: &Extra) -> Option<&str> {
+    fields.other.get(CODE)?.as_str()
+}
+
+/// Returns what is wrong with an answer, if its error has the code of a mistake.
+pub fn mistake(error: &str) -> Option<&str> {
+    error.strip_prefix(MISTAKE)
+}

@@ -1,0 +1,7 @@
+//! The names under which one crate stores what another reads.
+
+/// The key in a heal event's evidence that explains why an active fault had no effect. Such a fault
+/// counts as skipped.
+pub const NO_EFFECT: &str = "no_effect";
+/// The directory of a run that has one subdirectory per node.
+pub const NODES: &str = "nodes";
