@@ -45,7 +45,7 @@ use crate::clients::lock_service::LockService;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{Kind, NodeStatus, ServerInfo};
 use api::{KeyValue, Put, Range};
-pub(crate) use errors::is_denied;
+pub(crate) use errors::{is_denied, missing_login};
 use lock::EtcdLock;
 use modes::{Interface, Locks};
 pub(crate) use modes::{Modes, OPTIONS};

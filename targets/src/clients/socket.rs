@@ -12,7 +12,7 @@ use tokio_rustls::rustls::Error as TlsError;
 
 use super::error::ClientError;
 use super::standing::Rebuff;
-use super::stream::{TlsConfig, handshake_error, lacks_tls, tls_error};
+use super::stream::{TlsConfig, handshake_error, plain_text, tls_error};
 use crate::io::proxy;
 use crate::io::transport::{self, Transport, Unread};
 
@@ -67,20 +67,18 @@ impl Transport for TlsStream<Socket> {
 
 /// Explains a failed first contact if only one side uses TLS. That takes a second connection, because
 /// servers answer the wrong protocol with silence or a reset.
-pub(crate) async fn tls_mismatch(address: &str, uses_tls: bool) -> Option<String> {
+pub(crate) async fn tls_mismatch(address: &str, uses_tls: bool) -> Option<(String, &'static str)> {
     let probe = async {
         let mut stream = transport::connect(address).await.ok()?;
         if uses_tls {
             stream.write_all(PLAIN_PROBE).await.ok()?;
-            return (stream.read_u8().await.ok()? != TLS_ALERT).then(|| lacks_tls(address));
+            return (stream.read_u8().await.ok()? != TLS_ALERT).then(|| plain_text(address));
         }
         let error = TlsConfig::without_authorities().ok()?.handshake(address, stream).await.err()?;
         matches!(tls_error(&error)?, TlsError::InvalidCertificate(_) | TlsError::AlertReceived(_)).then(
             || {
-                format!(
-                    "{address} expects TLS, but the client sent plain text; add --opt tls=true, and \
-                 --opt tls-ca=FILE for a private CA"
-                )
+                let cause = format!("{address} expects TLS, but the client sent plain text");
+                (cause, "add --opt tls=true, and --opt tls-ca=FILE for a private CA")
             },
         )
     };

@@ -151,5 +151,14 @@ pub(crate) fn handshake_error(address: &str, error: &io::Error) -> ClientError {
 }
 
 pub(super) fn lacks_tls(address: &str) -> String {
-    format!("{address} does not use TLS: it answers in plain text; connect without TLS, or to its TLS port")
+    let (cause, remedy) = plain_text(address);
+    format!("{cause}; {remedy}")
+}
+
+/// Returns the cause and the remedy for a server that answers a handshake in plain text.
+pub(super) fn plain_text(address: &str) -> (String, &'static str) {
+    (
+        format!("{address} does not use TLS: it answers in plain text"),
+        "connect without TLS, or to its TLS port",
+    )
 }

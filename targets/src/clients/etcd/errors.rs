@@ -11,6 +11,7 @@ pub(super) const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found"
 pub(super) const LEADER_CHANGED: &str = "etcdserver: leader changed";
 pub(super) const NOT_ELECTED: &str = "election: no leader";
 const NO_USER: &str = "etcdserver: user name is empty";
+const NAME_A_USER: &str = "give --opt user and --opt password, or a client certificate that names a user";
 const USER_WITHOUT_PASSWORD: &str = "auth: authentication failed";
 
 pub(super) const NO_GRPC: &str = "the server does not offer etcd's gRPC interface; check the address, or \
@@ -32,7 +33,7 @@ pub(super) fn from_server(message: &str) -> ClientError {
     };
     let mut error = ClientError::etcd(&shorten(message));
     if is(&error, NO_USER) {
-        error.reason += "; give --opt user and --opt password, or a client certificate that names a user";
+        error.reason += &format!("; {NAME_A_USER}");
     }
     error
 }
@@ -60,6 +61,11 @@ pub(super) fn needs_new_token(error: &ClientError) -> bool {
         "auth: revision in header is old",
     ];
     messages.iter().any(|message| is(error, message))
+}
+
+/// Returns the cause and the remedy, if the server wants a login and got none.
+pub(crate) fn missing_login(error: &ClientError) -> Option<(&'static str, &'static str)> {
+    is(error, NO_USER).then_some((NO_USER, NAME_A_USER))
 }
 
 /// Returns whether the address, the credentials or the options are wrong, so that no retry can succeed.

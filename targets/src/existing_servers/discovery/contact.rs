@@ -77,8 +77,8 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
             Store::Etcd(etcd) => {
                 let address = &survey.members[0].address;
                 let read = within(settings.limit, etcd.count_keys(address)).await;
-                if let Err(Problem::Refused(text)) = read.map_err(probe_etcd::problem) {
-                    return Err(format!("{address}: {text}").into());
+                if let Err(problem @ Problem::Refused { .. }) = read.map_err(probe_etcd::problem) {
+                    return Err(format!("{address}: {}", problem.text()).into());
                 }
             }
         }
@@ -132,7 +132,7 @@ fn misannounced(survey: &Survey<'_>) -> Vec<String> {
 
 fn list<'a>(problems: impl IntoIterator<Item = &'a (Peer, Problem)>) -> String {
     let line = |(peer, problem): &(Peer, Problem)| match problem.text() {
-        text if text.starts_with(&peer.address) => text.to_owned(),
+        text if text.starts_with(&peer.address) => text,
         text => format!("{}: {text}", peer.address),
     };
     problems.into_iter().take(MAX_LISTED).map(line).collect::<Vec<_>>().join("; ")
@@ -150,7 +150,7 @@ async fn check_answers(
     join_all(diagnoses.map(|(peer, problem)| diagnose_tls(&peer.address, problem, tls)).collect::<Vec<_>>())
         .await;
     let is_refusal = |(peer, problem): &&(Peer, Problem)| {
-        matches!(problem, Problem::Refused(_)) && addresses.contains(&peer.address)
+        matches!(problem, Problem::Refused { .. }) && addresses.contains(&peer.address)
     };
     match problems.iter().find(is_refusal) {
         Some(refusal) => Err(list([refusal])),
@@ -164,23 +164,21 @@ async fn check_answers(
 pub(super) async fn diagnose_tls(address: &str, problem: &mut Problem, tls: bool) {
     let text = problem.text();
     let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    let diagnosis = if matches!(problem, Problem::Refused(_)) && !has(&["not a", "HTTP"])
+    let diagnosis = if matches!(problem, Problem::Refused { .. }) && !has(&["not a", "HTTP"])
         || has(&["Connection refused", "lookup", "LOADING"])
     {
         None
     } else if has(&["invalid peer certificate"]) {
-        Some(format!(
-            "{text}; give the CA with --opt tls-ca=FILE, and use a host name that is in the certificate"
-        ))
+        let remedy = "give the CA with --opt tls-ca=FILE, and use a host name that is in the certificate";
+        Some(Problem::refused(text, remedy))
     } else if has(&["received fatal alert"]) {
-        Some(format!(
-            "{text}; give a client certificate that the server trusts with --opt tls-cert and --opt tls-key"
-        ))
+        let remedy = "give a client certificate that the server trusts with --opt tls-cert and --opt tls-key";
+        Some(Problem::refused(text, remedy))
     } else {
-        tls_mismatch(address, tls).await
+        tls_mismatch(address, tls).await.map(|(cause, remedy)| Problem::refused(cause, remedy))
     };
     if let Some(diagnosis) = diagnosis {
-        *problem = Problem::Refused(diagnosis);
+        *problem = diagnosis;
     }
 }
 

@@ -5,10 +5,14 @@ use std::time::Duration;
 use super::report::{Peer, Problem, Report, Role, within};
 use crate::clients::address;
 use crate::clients::error::ClientError;
-use crate::clients::etcd::{EtcdClient, is_denied};
+use crate::clients::etcd::{EtcdClient, is_denied, missing_login};
 
 pub(super) fn problem(error: ClientError) -> Problem {
-    if is_denied(&error) { Problem::Refused(error.reason) } else { Problem::Down(error.reason) }
+    match missing_login(&error) {
+        Some((cause, remedy)) => Problem::refused(cause, remedy),
+        None if is_denied(&error) => Problem::without_remedy(error.reason),
+        None => Problem::Down(error.reason),
+    }
 }
 
 pub(super) async fn probe(etcd: &EtcdClient, address: &str, limit: Duration) -> Result<Report, Problem> {

@@ -66,7 +66,7 @@ fn problem(error: &str) -> Problem {
         ("not a Redis reply", "check the port"),
     ];
     match remedies.iter().find(|(text, _)| error.contains(text)) {
-        Some((_, remedy)) => Problem::Refused(format!("{}; {remedy}", error.trim_end_matches('.'))),
+        Some((_, remedy)) => Problem::refused(error.trim_end_matches('.'), *remedy),
         None => Problem::Down(error.to_owned()),
     }
 }
@@ -115,9 +115,10 @@ pub(super) async fn probe(redis: &RedisProtocol, address: &str, limit: Duration)
     let mode = info.get("redis_mode").or(info.get("server_mode")).or(field(&hello, "mode"));
     if mode == Some("sentinel") {
         let names = monitored(&mut session).await;
-        return Err(Problem::Refused(format!(
-            "this is a Sentinel, not a server; add --opt sentinel={names}"
-        )));
+        return Err(Problem::refused(
+            "this is a Sentinel, not a server",
+            format!("add --opt sentinel={names}"),
+        ));
     }
     let version = info.get("valkey_version").or(info.get("redis_version")).or(field(&hello, "version"));
     report.version = version.map(str::to_owned);

@@ -57,13 +57,23 @@ pub(super) enum Problem {
     /// The server does not serve now, but may later.
     Down(String),
     /// The settings or the address are wrong.
-    Refused(String),
+    Refused { cause: String, remedy: Option<String> },
 }
 
 impl Problem {
-    pub(super) fn text(&self) -> &str {
-        let (Problem::Down(text) | Problem::Refused(text)) = self;
-        text
+    pub(super) fn refused(cause: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Problem::Refused { cause: cause.into(), remedy: Some(remedy.into()) }
+    }
+
+    pub(super) fn without_remedy(cause: impl Into<String>) -> Self {
+        Problem::Refused { cause: cause.into(), remedy: None }
+    }
+
+    pub(super) fn text(&self) -> String {
+        match self {
+            Problem::Refused { cause, remedy: Some(remedy) } => format!("{cause}; {remedy}"),
+            Problem::Down(cause) | Problem::Refused { cause, .. } => cause.clone(),
+        }
     }
 }
 

@@ -44,28 +44,26 @@ impl Sentinels {
     pub(super) async fn view(&self, address: &str, limit: Duration) -> Result<View, Problem> {
         let mut session =
             Session::open(&self.dialer, address, limit).await.map_err(|problem| match problem {
-                Problem::Refused(text) => {
-                    let error = text.rsplit_once("; ").map_or(text.as_str(), |(error, _remedy)| error);
-                    Problem::Refused(format!(
-                        "{error}; check --opt sentinel-user and --opt sentinel-password"
-                    ))
+                Problem::Refused { cause, .. } => {
+                    Problem::refused(cause, "check --opt sentinel-user and --opt sentinel-password")
                 }
                 down => down,
             })?;
         let primary = match session.ask(&["SENTINEL", "MASTER", &self.name]).await? {
             Reply::Error(error) if error.contains("No such master") => {
                 let names = monitored(&mut session).await;
-                return Err(Problem::Refused(format!(
-                    "this Sentinel does not monitor `{}`; use --opt sentinel={names}",
-                    self.name
-                )));
-            }
-            Reply::Error(error) if error.contains("unknown command") => {
-                return Err(Problem::Refused(
-                    "this is not a Sentinel; give a Sentinel's address, or omit --opt sentinel".to_owned(),
+                return Err(Problem::refused(
+                    format!("this Sentinel does not monitor `{}`", self.name),
+                    format!("use --opt sentinel={names}"),
                 ));
             }
-            Reply::Error(error) => return Err(Problem::Refused(error)),
+            Reply::Error(error) if error.contains("unknown command") => {
+                return Err(Problem::refused(
+                    "this is not a Sentinel",
+                    "give a Sentinel's address, or omit --opt sentinel",
+                ));
+            }
+            Reply::Error(error) => return Err(Problem::without_remedy(error)),
             primary => primary,
         };
         let replicas = session.ask(&["SENTINEL", "REPLICAS", &self.name]).await?;

@@ -43,12 +43,9 @@ impl System {
             let read = within(self.limit(), etcd.count_keys(address)).await;
             problems.extend(read.err().map(|error| (address.clone(), probe_etcd::problem(error))));
         }
-        match problems.into_iter().max_by_key(|(_, problem)| matches!(problem, Problem::Refused(_))) {
-            Some((address, Problem::Refused(text))) => {
-                // The remedy is that for endpoints.
-                let error = text.rsplit_once("; ").map_or(text.as_str(), |(error, _remedy)| error);
-                Err((address, Obstacle::Refused(error.to_owned())))
-            }
+        match problems.into_iter().max_by_key(|(_, problem)| matches!(problem, Problem::Refused { .. })) {
+            // The remedy is that for endpoints.
+            Some((address, Problem::Refused { cause, .. })) => Err((address, Obstacle::Refused(cause))),
             Some((address, Problem::Down(text))) if reports.is_empty() => {
                 Err((address, Obstacle::Starting(text)))
             }
@@ -85,7 +82,8 @@ impl System {
         let unnamed = sentinels.iter().filter(|_| monitors.is_none());
         let reports = survey.ask(peers(servers.iter().chain(unnamed).cloned())).await;
         let problems = survey.problems.iter().map(|(peer, problem)| (&peer.address, problem));
-        if let Some((address, problem)) = problems.max_by_key(|(_, it)| matches!(it, Problem::Refused(_))) {
+        if let Some((address, problem)) = problems.max_by_key(|(_, it)| matches!(it, Problem::Refused { .. }))
+        {
             return Err(obstacle(address, problem));
         }
         if let Some(report) = reports.iter().find(|report| report.degraded) {
@@ -125,6 +123,6 @@ fn obstacle(address: &str, problem: &Problem) -> Obstacle {
     let text = format!("{address}: {}", problem.text());
     match problem {
         Problem::Down(_) => Obstacle::Starting(text),
-        Problem::Refused(_) => Obstacle::Refused(text),
+        Problem::Refused { .. } => Obstacle::Refused(text),
     }
 }

@@ -122,7 +122,7 @@ impl<'a> Survey<'a> {
                 self.asked.insert(peer.address.clone());
                 self.problems.push((
                     peer.clone(),
-                    Problem::Refused("this is a loopback address of another machine".to_owned()),
+                    Problem::without_remedy("this is a loopback address of another machine"),
                 ));
             }
         }

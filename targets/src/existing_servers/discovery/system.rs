@@ -105,7 +105,7 @@ impl Known {
         self.answering = survey.members.iter().map(|member| member.address.clone()).collect_set();
         self.aliases.extend(survey.all_aliases());
         for (peer, problem) in &survey.problems {
-            if matches!(problem, Problem::Refused(_)) {
+            if matches!(problem, Problem::Refused { .. }) {
                 self.excluded.insert(peer.address.clone());
             }
         }
