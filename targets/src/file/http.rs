@@ -15,7 +15,7 @@ use super::request::render::{Kept, Renderer};
 use super::request::reply::{ACCEPTED, Meaning};
 use super::request::sender::{Answered, SendError, Sender, Surroundings};
 use super::request::{Purpose, Request as Rule, Way};
-use super::template::{Scope, Templates};
+use super::template::{NoValue, Scope, Templates};
 use crate::client_program::Programs;
 use crate::clients::error::ClientError;
 use crate::clients::protocol::{Connection, Protocol};
@@ -173,11 +173,10 @@ fn interpret(rule: &Rule, answered: &Answered, templates: &Templates) -> Result<
         (None, Some(pages)) if reply.pages > 1 => return Ok(from_text(&pages.to_string())),
         (None, _) if reply.text.trim().is_empty() => return Ok(Value::Nil),
         (None, _) => return Ok(from_text(reply.text.trim())),
-        (Some(value), _) => reply.evaluate(value, templates, scope).map_err(|error| {
-            let problem = format!("{error}; the response was {}", reply.brief());
-            // A filter such as `int` has refused the value, which must not pass as an outage.
-            let is_mistake =
-                rule.purpose == Purpose::StoreRead && error.reason.starts_with("invalid template");
+        (Some(value), _) => reply.value_of(value, templates, scope).map_err(|no_value| {
+            // A value that a filter has refused must not pass as an outage.
+            let is_mistake = rule.purpose == Purpose::StoreRead && matches!(no_value, NoValue::Refused(_));
+            let problem = format!("{}; the response was {}", no_value.into_error(), reply.brief());
             ClientError::unanswered(if is_mistake {
                 format!("{MISTAKE}{problem}; {REMEDY}")
             } else {

@@ -66,13 +66,25 @@ impl Templates {
 
     /// Evaluates an expression. An undefined result is an error.
     pub fn evaluate(&self, expression: &Text, scope: &Scope) -> Result<Value, FileError> {
-        depth::of_expression(expression)?;
+        self.value_of(expression, scope).map_err(NoValue::into_error)
+    }
+
+    fn value_of(&self, expression: &Text, scope: &Scope) -> Result<Value, NoValue> {
+        depth::of_expression(expression).map_err(NoValue::Missing)?;
         let value =
             self.plain.compile_expression(&expression.text).and_then(|compiled| compiled.eval(&scope.0));
-        let value = value.map_err(|error| template_error(expression, &error, &scope.0))?;
+        let value = value.map_err(|error| {
+            let located = template_error(expression, &error, &scope.0);
+            match error.kind() {
+                ErrorKind::UndefinedError | ErrorKind::OutOfFuel => NoValue::Missing(located),
+                _ => NoValue::Refused(located),
+            }
+        })?;
         // minijinja returns an undefined value without an error, and it would be mistaken for nil.
         if value.is_undefined() {
-            return Err(expression.location.error(format!("`{}` is undefined", expression.text)));
+            return Err(NoValue::Missing(
+                expression.location.error(format!("`{}` is undefined", expression.text)),
+            ));
         }
         Ok(value)
     }
@@ -104,9 +116,27 @@ impl Templates {
         &self,
         expression: &Text,
         scope: &Scope,
-    ) -> Result<serde_json::Value, FileError> {
-        let value = serde_json::to_value(self.evaluate(expression, scope)?);
-        value.map_err(|error| expression.location.error(format!("invalid template: {error}")))
+    ) -> Result<serde_json::Value, NoValue> {
+        let value = serde_json::to_value(self.value_of(expression, scope)?);
+        value.map_err(|error| {
+            NoValue::Refused(expression.location.error(format!("invalid template: {error}")))
+        })
+    }
+}
+
+/// Why an expression has no value.
+#[derive(Debug)]
+pub(super) enum NoValue {
+    /// Its input lacks something, or is too large.
+    Missing(FileError),
+    /// An operator or a filter, such as `int`, does not take its input.
+    Refused(FileError),
+}
+
+impl NoValue {
+    pub(super) fn into_error(self) -> FileError {
+        let (NoValue::Missing(error) | NoValue::Refused(error)) = self;
+        error
     }
 }
 

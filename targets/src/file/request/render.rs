@@ -11,7 +11,7 @@ use super::cookies::Jar;
 use super::{Body, Http, links};
 use crate::clients::web::HttpRequest;
 use crate::file::template::quoting::Place;
-use crate::file::template::{Scope, Templates};
+use crate::file::template::{NoValue, Scope, Templates};
 
 /// The variable that has the cookies by name.
 pub(in crate::file) const COOKIES: &str = "cookies";
@@ -78,7 +78,9 @@ impl<'a> Renderer<'a> {
             }
             Data::Scalar(scalar) => match field.text() {
                 Ok(text) => match sole_expression(&text) {
-                    Some(expression) => self.templates.evaluate_as_json(&expression, &self.scope),
+                    Some(expression) => {
+                        self.templates.evaluate_as_json(&expression, &self.scope).map_err(NoValue::into_error)
+                    }
                     None => self.text(&text, None).map(Json::from),
                 },
                 Err(_) => Ok(serde_json::json!(scalar)),

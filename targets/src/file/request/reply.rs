@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use workloads::internal::{Parsed, Text};
 
 use super::{Purpose, Request, Way};
-use crate::file::template::{Scope, Templates};
+use crate::file::template::{NoValue, Scope, Templates};
 
 /// The variables that an expression has about an answer.
 pub(super) const ANSWER_NAMES: [&str; 5] = ["status", "text", "json", "headers", "page"];
@@ -78,6 +78,15 @@ impl Reply {
         templates: &Templates,
         scope: &Scope,
     ) -> Parsed<Json> {
+        self.value_of(expression, templates, scope).map_err(NoValue::into_error)
+    }
+
+    pub(in crate::file) fn value_of(
+        &self,
+        expression: &Text,
+        templates: &Templates,
+        scope: &Scope,
+    ) -> Result<Json, NoValue> {
         let mut headers = BTreeMap::new();
         for (name, value) in &self.headers {
             headers.insert(name.clone(), value.clone());
