@@ -60,6 +60,10 @@ pub(in crate::backend) async fn of_this_program(
         .build();
     let mut progress = Box::pin(docker.create_image(Some(options), Some(body_full(files.into())), None));
     while let Some(received) = progress.next().await {
+        // Another run may have created it meanwhile.
+        if received.is_err() && exists(docker, &name).await? {
+            break;
+        }
         let _: CreateImageInfo = received.map_err(engine_error("create the stormglass image"))?;
     }
     Ok(name)
