@@ -13,6 +13,7 @@
 mod check;
 mod cookies;
 mod links;
+mod logged_out;
 mod pages;
 mod read;
 pub(super) mod render;

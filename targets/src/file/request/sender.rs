@@ -135,12 +135,16 @@ impl Sender {
 
     async fn send_with_login(&mut self, request: &Request, scope: &Scope, kept: &mut Kept) -> Sent<Answered> {
         let mut stale = 0;
-        let has_login = !request.is_anonymous && !self.around.session.login.is_empty();
+        let has_login = self.around.session.has_login_for(request);
         loop {
             let login = if has_login { self.log_in(stale).await? } else { 0 };
             let answered = self.send_alone(request, scope, kept).await?;
-            let has_expired = answered.reply.status == UNAUTHORIZED && request.listed(UNAUTHORIZED).is_none();
-            if !has_login || !has_expired || stale > 0 {
+            let Surroundings { session, templates, .. } = &self.around;
+            if stale > 0 {
+                session.note_repetition(request, &answered.reply);
+                return Ok(answered);
+            }
+            if !has_login || !session.has_ended(request, &answered.reply, templates, &answered.scope) {
                 return Ok(answered);
             }
             stale = login;
@@ -174,7 +178,8 @@ impl Sender {
             reply.request = request.route();
         }
         let scope = renderer.scope;
-        let meaning = self.meaning(request, &reply, &scope)?;
+        let is_elsewhere = session.asks_for_login(request, &reply, &templates, &scope);
+        let meaning = if is_elsewhere { Meaning::Elsewhere } else { self.meaning(request, &reply, &scope)? };
         for (name, expression) in request.keep.iter().filter(|_| meaning == Meaning::Success) {
             let value = reply.evaluate(expression, &templates, &scope)?;
             if value.is_null() {
@@ -299,8 +304,10 @@ impl Sender {
             self.around.session.take_cookies(&reply, kept, request);
             let is_redirect =
                 matches!(reply.status, 307 | 308) || matches!(reply.status, 301..=303) && ask.method == "GET";
-            let is_wanted =
-                is_redirect && request.listed(reply.status).is_none() && redirects < MAX_REDIRECTS;
+            let is_wanted = is_redirect
+                && request.listed(reply.status).is_none()
+                && redirects < MAX_REDIRECTS
+                && !self.around.session.leads_to_login(request, &reply);
             let location = reply.headers("location").next().filter(|_| is_wanted);
             let Some(path) = location.and_then(|link| links::follow(link, ask, &self.address)) else {
                 return Ok(reply);

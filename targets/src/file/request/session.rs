@@ -1,6 +1,6 @@
-//! What all requests of a run share: the fields `base`, `headers`, `login` and `once` of `[client]`.
+//! What all requests of a run share: the fields `base`, `headers`, `login`, `logged_out` and `once` of `[client]`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -8,11 +8,11 @@ use workloads::internal::{Field, Parsed, Text};
 
 use super::read::named_texts;
 use super::render::{COOKIES, Kept};
-use super::reply::Reply;
+use super::reply::{ANSWER_NAMES, Reply};
 use super::{Purpose, Request, cookies};
 use crate::file::template::{Scope, Templates};
 
-pub(in crate::file) const FIELDS: [&str; 4] = ["base", "headers", "login", "once"];
+pub(in crate::file) const FIELDS: [&str; 5] = ["base", "headers", "login", "logged_out", "once"];
 /// A shorter value would also match ordinary text.
 const MIN_TOKEN_BYTES: usize = 12;
 /// Each is searched for in every answer and log. Older ones have expired, or belong to finished trials.
@@ -25,6 +25,10 @@ pub(in crate::file) struct Session {
     pub(in crate::file) base: Option<Text>,
     pub(in crate::file) headers: Vec<(String, Text)>,
     pub(in crate::file) login: Vec<Request>,
+    /// Says whether an answer means that the session has ended.
+    pub(super) logged_out: Option<Text>,
+    /// The routes that have answered 403 right after a login, so that this is their own refusal.
+    pub(super) forbidden: Mutex<BTreeSet<String>>,
     pub(in crate::file) once: Vec<Request>,
     /// Whether a body that was needed has ended only with its connection.
     pub(in crate::file) has_unmarked_body: AtomicBool,
@@ -37,7 +41,7 @@ pub(in crate::file) struct Session {
     tokens: [Mutex<VecDeque<String>>; 2],
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -53,10 +57,15 @@ impl Session {
     pub(in crate::file) fn read(client: &Field) -> Parsed<Self> {
         let mut login = Request::list(client, "login", Purpose::Setup)?;
         login.iter_mut().for_each(|step| step.is_anonymous = true);
+        let logged_out = client.text_of("logged_out")?;
+        if let Some(condition) = logged_out.as_ref().filter(|_| login.is_empty()) {
+            return Err(condition.location.error("`logged_out` needs a `login` to repeat"));
+        }
         Ok(Session {
             base: client.text_of("base")?,
             headers: named_texts(client, "headers")?,
             login,
+            logged_out,
             once: Request::list(client, "once", Purpose::Setup)?,
             ..Session::default()
         })
@@ -76,6 +85,7 @@ impl Session {
         before.iter().chain(&self.login).try_for_each(|step| step.check(templates, scope, &mut later))?;
         let names = Vec::from_iter(later.iter().map(String::as_str).chain([COOKIES]));
         self.headers.iter().try_for_each(|(_, text)| templates.check_names(text, scope, &names))?;
+        self.logged_out.iter().try_for_each(|it| templates.check_expression(it, scope, &ANSWER_NAMES))?;
         after.iter().try_for_each(|step| step.check(templates, scope, &mut later))?;
         Ok(later)
     }
