@@ -22,7 +22,7 @@ pub struct Failure {
     /// The fingerprints that earlier versions gave it, which users' files may have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
-    /// The fingerprints of the strongest anomaly in its run, if it is a weaker one.
+    /// The fingerprints of the stronger anomalies in its run of which it is a consequence.
     #[serde(skip)]
     pub follows: Vec<String>,
     /// The fingerprint of the violation in its run's scenarios that has the same wrong fields.

@@ -14,6 +14,7 @@ use super::exits;
 use super::failure::Failure;
 use super::headline::is_violation;
 use super::kind::{FailureKind, Gap};
+use super::known::consequences::is_consequence;
 use super::rules::{distinct_failures, early_end, gaps, recovery};
 use crate::record::evidence::{NOT_LINEARIZABLE, anomaly, quoted};
 use crate::record::exit_code;
@@ -133,12 +134,10 @@ fn anomalies(results: &RunResults, history: &History) -> Vec<Failure> {
         failure
     };
     let mut failures = Vec::from_iter(names.iter().enumerate().map(describe));
-    if let Some((strongest, weaker)) = failures.split_first_mut() {
-        let fingerprints = [std::slice::from_ref(&strongest.fingerprint), &strongest.aliases].concat();
-        // A known loss of data must not accept a broken limit.
-        let is_limit = Limit::is_anomaly(&strongest.name);
-        let related = weaker.iter_mut().filter(|failure| Limit::is_anomaly(&failure.name) == is_limit);
-        related.for_each(|failure| failure.follows.clone_from(&fingerprints));
+    for at in 0..failures.len() {
+        let (stronger, rest) = failures.split_at_mut(at);
+        let causes = stronger.iter().filter(|cause| is_consequence(&cause.name, &rest[0].name, workload));
+        rest[0].follows = causes.flat_map(|it| it.aliases.iter().chain([&it.fingerprint])).cloned().collect();
     }
     failures
 }

@@ -7,6 +7,7 @@
 //! | `wanted` | the table that would accept a failure |
 
 pub(crate) mod acceptance;
+pub(crate) mod consequences;
 pub(crate) mod issue;
 pub(crate) mod wanted;
 
