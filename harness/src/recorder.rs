@@ -16,6 +16,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, UNIX_EPOCH};
 
 use checkers::{Event, EventType, History, jsonl};
+use results::internal::Shares;
 use results::nemesis::events::WallClockEvent;
 use results::overview::Addresses;
 use serving::simulator::Digest;
@@ -83,6 +84,8 @@ struct State {
     /// The hash of the client events of a simulation.
     digest: Digest,
     tally: Tally,
+    /// A simulation has none, because further requests would change its stored runs.
+    shares: Option<Shares>,
     closed: bool,
     error: Option<RecorderError>,
 }
@@ -176,6 +179,16 @@ impl Recorder {
         Some(jsonl::read(lines, jsonl::TruncatedTail::Refuse).ok()?.history)
     }
 
+    /// Passes each later event to `shares`.
+    pub(crate) fn count_in(&self, shares: Shares) {
+        self.shared.lock().shares = Some(shares);
+    }
+
+    /// Reads the shares of successes, if the run counts them.
+    pub(crate) fn shares<T>(&self, read: impl FnOnce(&Shares) -> T) -> Option<T> {
+        self.shared.lock().shares.as_ref().map(read)
+    }
+
     /// Returns a hash of the client events of a simulation.
     pub(crate) fn digest(&self) -> u64 {
         self.shared.lock().digest.finish()
@@ -220,6 +233,9 @@ impl Recorder {
             copied.push(event.clone());
         }
         state.tally.add(&event);
+        if let Some(shares) = &mut state.shares {
+            shares.note(&event);
+        }
         let index = state.next_index;
         let start = state.pending.len();
         match jsonl::write_event(&mut state.pending, index, &event) {

@@ -27,17 +27,21 @@ pub use crate::judgement::rules::final_reads::{failed_final_read, has_final_read
 pub use crate::judgement::rules::gaps::harmless_gap;
 pub use crate::judgement::rules::lost_node::before_loss;
 pub use crate::judgement::rules::progress::locks::lease;
+pub use crate::judgement::rules::recovery::calls::forgotten as forgotten_calls;
+pub use crate::judgement::rules::recovery::parts::Demands;
 pub use crate::judgement::rules::room::Damage;
 pub use crate::judgement::rules::unfinished::unless_temporary;
 pub use crate::judgement::rules::user_tests::failed_tests;
+pub use crate::judgement::service::shares::Shares;
 pub use crate::judgement::service_level::ServiceLevel;
 pub use crate::judgement::tested::{Operations, Purpose, Tested};
+pub use crate::judgement::user_test::TestJudgement;
 pub use crate::judgement::weight::{FollowUp, Weight};
 pub use crate::outputs::power_failures::power_failures;
 pub use crate::outputs::summary::markdown::fenced;
 pub use crate::record::check_results::{ENDED_AT_PROOF, OUT_OF_TIME};
 pub use crate::record::crash_cause::{
-    Circumstances, CrashCause, Endings, ExitEvent, Exposure, ProtocolMistake,
+    CLIENT_PROGRAM, Circumstances, CrashCause, Endings, ExitEvent, Exposure, ProtocolMistake,
 };
 pub use crate::record::deployment::{
     Container, ContainerOrigin, Deployment, ReportedServer, STEP_LOG_PREFIX, Volume, deployment_of,
@@ -54,6 +58,10 @@ pub use crate::record::messages::{CLIENT, Claim, Entry, Kind, MESSAGES};
 pub use crate::record::nemesis::network_call::{CaughtCall, NETWORK_CALL};
 pub use crate::record::old_data::OldDataEvent;
 pub use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
+pub use crate::record::recovery_wait::{
+    ClientsSeen, DamagedServer, OpenCall, PartSeen, RecoveryEvent, RecoveryWait, ServersDown, Sought,
+    Undelivered,
+};
 pub use crate::record::room::RoomEvent;
 pub use crate::record::scenarios::{scenario_cases, scenario_coverage, script_name};
 pub use crate::record::server_events::ReachEvent;

@@ -15,13 +15,13 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
-use crate::common::{no_option, number};
+use crate::common::{no_option, number, once_each};
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
 use crate::isolation::Isolation;
 use crate::needs::Needs;
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
-/// The final phase reads this many of the most recent keys, or twice the active ones if those are more.
+/// Each node finally reads this many of the most recent keys, or twice the active ones if those are more.
 const FINAL_READ_KEYS: u64 = 20;
 /// A thread abandons its final reads after this many consecutive failures.
 const FINAL_READ_TRIES: u32 = 10;
@@ -48,6 +48,12 @@ pub struct Append {
     isolation: Isolation,
     /// The number of keys that the main phase has used, shared with the final phase.
     used: Arc<AtomicU64>,
+}
+
+impl Append {
+    fn recent_keys(&self) -> u64 {
+        FINAL_READ_KEYS.max(2 * self.sizes.active_keys as u64)
+    }
 }
 
 fn key(number: u64) -> Value {
@@ -108,7 +114,7 @@ impl Workload for Append {
     /// One client per node reads the most recent keys, each in a separate transaction.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let used = Arc::clone(&self.used);
-        let count = FINAL_READ_KEYS.max(2 * self.sizes.active_keys as u64);
+        let count = self.recent_keys();
         let reads = each_thread(move |_| {
             let used = used.load(Relaxed);
             let mut keys = used.saturating_sub(count)..used;
@@ -116,6 +122,15 @@ impl Workload for Append {
                 .until_failing(FINAL_READ_TRIES)
         });
         Some(reads.on_threads(options.one_thread_per_node()).boxed())
+    }
+
+    fn remaining_reads(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        let used = Arc::clone(&self.used);
+        let recent = self.recent_keys();
+        let older = move || 0..used.load(Relaxed).saturating_sub(recent);
+        Some(once_each(options, move || {
+            older().map(|number| Op::new("txn", Value::list([read(key(number))]))).collect()
+        }))
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -7,12 +7,26 @@ use checkers::Checker;
 use checkers::internal::LastRound;
 
 use crate::client::Op;
-use crate::generator::{Generator, GeneratorExt, each_thread, repeat, sleep};
+use crate::generator::{Generator, GeneratorExt, Thread, each_thread, from_fn_while, repeat, sleep};
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
 /// A thread abandons its final reads after this many consecutive failures.
 pub(crate) const FINAL_READ_TRIES: u32 = 10;
 pub(crate) const FINAL_READ_PAUSE: Duration = Duration::from_millis(200);
+
+/// Divides reads among the nodes, so that each is made once. `reads` is called when they begin.
+pub(crate) fn once_each(
+    options: &WorkloadOptions,
+    reads: impl Fn() -> Vec<Op> + Send + 'static,
+) -> Box<dyn Generator> {
+    let readers = options.nodes.min(options.concurrency).max(1) as usize;
+    let shares = each_thread(move |thread| {
+        let first = if let Thread::Client(number) = thread { number as usize } else { usize::MAX };
+        let mut share = reads().into_iter().skip(first).step_by(readers);
+        from_fn_while(move |_| share.next()).until_failing(FINAL_READ_TRIES)
+    });
+    shares.on_threads(options.one_thread_per_node()).boxed()
+}
 
 pub(crate) fn number(name: &str, value: &str, range: RangeInclusive<i64>) -> Result<i64, String> {
     let parsed = value.parse().ok().filter(|number| range.contains(number));

@@ -98,6 +98,10 @@ impl Workload for LongFork {
         Some(self.keys.final_reads(self.group_size.unwrap_or(GROUP_SIZE), options))
     }
 
+    fn remaining_reads(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        Some(self.keys.remaining_reads(self.group_size.unwrap_or(GROUP_SIZE), options))
+    }
+
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         let transactions = rw_register::checkers(&self.isolation);
         self.forks().into_iter().chain(transactions).chain([Box::new(StatsChecker) as _]).collect()

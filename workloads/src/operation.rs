@@ -17,12 +17,21 @@ pub struct Operation {
     /// Whether applying it again, even much later, changes nothing. The set-up phase repeats such an
     /// operation after an `info`.
     pub idempotent: bool,
+    /// Whether it waits for other clients by design.
+    #[doc(hidden)]
+    pub blocking: bool,
 }
 
 impl Operation {
     /// Describes a required operation that changes the system, by an example request.
     pub fn new(f: impl Into<Name>, value: impl Into<Value>) -> Self {
-        Operation { example: Op::new(f, value), read_only: false, optional: false, idempotent: false }
+        Operation {
+            example: Op::new(f, value),
+            read_only: false,
+            optional: false,
+            idempotent: false,
+            blocking: false,
+        }
     }
 
     /// Returns the `f` of its requests.

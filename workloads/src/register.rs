@@ -11,7 +11,7 @@ mod edge_cases;
 mod mismatches;
 mod older_keys;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
-use crate::common::{number, switch};
+use crate::common::{number, once_each, switch};
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, from_fn_while};
 use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 use edge_cases::EdgeCases;
@@ -191,6 +191,17 @@ impl Workload for Register {
         });
         let one_per_node = options.one_thread_per_node();
         Some(reads.on_threads(one_per_node).time_limit(self.options.final_time_limit).boxed())
+    }
+
+    fn remaining_reads(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        let last_keys = Arc::clone(&self.last_keys);
+        let reads = move || {
+            let last_keys = lock(&last_keys);
+            let sampled = BTreeSet::from_iter(last_keys.older.sample());
+            let others = last_keys.older.all().iter().filter(|key| !sampled.contains(key));
+            others.map(|key| Op::new("read", Value::pair(key.clone(), Value::Nil))).collect()
+        };
+        Some(once_each(options, reads))
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

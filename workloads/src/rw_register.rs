@@ -14,7 +14,7 @@ use rand::Rng;
 
 use crate::checks::Decided;
 use crate::client::Op;
-use crate::common::{FINAL_READ_TRIES, no_option, number};
+use crate::common::{FINAL_READ_TRIES, no_option, number, once_each};
 use crate::generator::{Generator, GeneratorExt, each_thread, from_fn, from_fn_while};
 use crate::isolation::{self, Isolation};
 use crate::needs::Needs;
@@ -62,6 +62,16 @@ impl Keys {
             .until_failing(FINAL_READ_TRIES)
         });
         reads.on_threads(options.one_thread_per_node()).boxed()
+    }
+
+    /// Reads the other groups once.
+    pub(crate) fn remaining_reads(&self, size: i64, options: &WorkloadOptions) -> Box<dyn Generator> {
+        let used = self.clone();
+        once_each(options, move || {
+            let count = used.0.load(Relaxed) / size;
+            let others = (0..count).filter(|group| (count - 1 - group) % (count / FINAL_READS + 1) != 0);
+            others.map(|group| txn((group * size..(group + 1) * size).map(read))).collect()
+        })
     }
 }
 
@@ -179,6 +189,10 @@ impl Workload for RwRegister {
 
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         Some(self.keys.final_reads(1, options))
+    }
+
+    fn remaining_reads(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        Some(self.keys.remaining_reads(1, options))
     }
 
     /// Reads reveal little about the order of writes, so this adds each order that the level implies.

@@ -161,6 +161,13 @@ pub trait Workload: Send + Sync {
         None
     }
 
+    /// Returns the reads of the keys that [`final_generator`](Self::final_generator) leaves out. A simulation omits
+    /// them, so that its stored runs repeat.
+    #[doc(hidden)]
+    fn remaining_reads(&self, _options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        None
+    }
+
     /// Returns whether clients block each other. If so, recovery requires only one successful client per
     /// node.
     fn takes_turns(&self) -> bool {

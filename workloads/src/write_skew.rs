@@ -80,6 +80,10 @@ impl Workload for WriteSkew {
         (!self.predicates).then(|| self.keys.final_reads(2, options))
     }
 
+    fn remaining_reads(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        (!self.predicates).then(|| self.keys.remaining_reads(2, options))
+    }
+
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         let mut checkers = match self.predicates {
             true => vec![Adapted::boxed(Inserts(self.isolation.clone()))],

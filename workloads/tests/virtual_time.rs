@@ -432,3 +432,20 @@ fn store_workloads_accept_a_correct_store_and_detect_lost_writes() {
         assert_eq!(broken, Verdict::Invalid, "{name}: {reason}");
     }
 }
+
+#[test]
+fn the_remaining_reads_cover_every_key_that_the_final_reads_leave_out() {
+    let workload = Register::default();
+    let mut load = workload.generator(&OPTIONS).limit(40_000);
+    let run = |generator: &mut dyn Generator| {
+        let simulation =
+            Simulation { max_operations: u64::MAX, ..Simulation::with_clients(OPTIONS.concurrency) };
+        let trace = simulation.run(generator, |_, _| Response::ok_after_ms(1));
+        trace.invocations().map(|event| key_of(event).to_owned()).collect::<BTreeSet<_>>()
+    };
+    let written = run(&mut load);
+    let sampled = run(&mut workload.final_generator(&OPTIONS).unwrap());
+    let remaining = run(&mut workload.remaining_reads(&OPTIONS).unwrap());
+    assert!(sampled.is_disjoint(&remaining) && !remaining.is_empty());
+    assert!(written.is_subset(&(&sampled | &remaining)));
+}

@@ -108,6 +108,8 @@ pub(crate) struct Plan {
     fail_on_timeout: Option<TimeoutScope>,
     /// The limits on outages and latency, and the optional roles.
     pub(crate) limits: Vec<Limit>,
+    /// Whether a run that has not tested its optional roles is `unknown`.
+    claims_optional_roles: bool,
     /// The time limit for checking.
     pub(crate) check_limit: Duration,
     /// The directory in which runs are stored.
@@ -289,7 +291,10 @@ impl Plan {
             schedule: args.replayed.as_ref(),
             seed,
         };
-        let fault_plan = faults::plan(args, &cluster)?;
+        let mut fault_plan = faults::plan(args, &cluster)?;
+        let has_own_faults = faults::optional_roles::add(&mut fault_plan, &limits, args, &cluster);
+        let claims_optional_roles =
+            has_own_faults || !args.limits.serves_without.is_empty() && !args.is_driven;
         let refusal = faults::refusal::reason(&fault_plan, &cluster);
         target.lifecycle().expect_clients(concurrency);
         let partitioned_clients =
@@ -345,6 +350,7 @@ impl Plan {
             redelivers_within,
             fail_on_timeout: args.fail_on_timeout,
             limits,
+            claims_optional_roles,
             check_limit: args.check_limit,
             out: args.out.clone(),
             rerun,

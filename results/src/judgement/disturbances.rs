@@ -58,8 +58,8 @@ impl Disturbances {
     pub(crate) fn of(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Self {
         let limit = recovery_limit(plan);
         let faults = log.attempts.iter().map(|attempt| span_of(attempt, limit));
-        let exits =
-            log.crashes.iter().map(|crash| crash.time..=end_of(crash, history, log).saturating_add(limit));
+        let of_servers = log.crashes.iter().filter(|crash| !crash.is_of_client());
+        let exits = of_servers.map(|crash| crash.time..=end_of(crash, history, log).saturating_add(limit));
         Disturbances { faults: Spans::join(faults), exits: Spans::join(exits) }
     }
 

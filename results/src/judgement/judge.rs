@@ -16,7 +16,7 @@ use super::rules::room::{self, Room};
 use super::rules::{
     assertions, availability, broken_rules, corrupt_answers, crashes, early_end, fault_effect, final_reads,
     incomplete, interference, invariants, late_data, limits, log_errors, old_data, recovery, replicas,
-    timeouts, unfinished, unobserved_sync, unsettled, user_tests,
+    stranded_jobs, timeouts, unfinished, unobserved_sync, unsettled, user_tests,
 };
 use crate::record::check_results::{CheckerResult, CheckerResults, HARNESS, SERVICE};
 use crate::record::coverage::Coverage;
@@ -31,7 +31,7 @@ use crate::record::stored_plan::StoredPlan;
 use crate::record::user_tests::NO_WORKLOAD;
 
 /// The name of the result that says what a run failed to test.
-const RUN: &str = "run";
+pub(super) const RUN: &str = "run";
 
 /// Everything from which a verdict follows.
 pub struct Record<'a> {
@@ -65,6 +65,8 @@ pub fn judge(record: Record<'_>, mut checked: CheckerResults) -> RunResults {
 
     add_violations(&record, &plan, &mut checked);
     withdraw_unproven(&record, &mut checked);
+    let stranded = stranded_jobs::check(history, log, &checked);
+    checked.0.extend(stranded.map(entry(stranded_jobs::NAME)));
     let mut doubts = Vec::from_iter(crashes::check(&exits, log, record.reports).map(entry(crashes::NAME)));
     let room = Room::of(history, log, &plan);
     doubts.extend(room.check().map(entry(room::NAME)));

@@ -5,8 +5,8 @@ use std::cell::LazyCell;
 use checkers::internal::cold;
 use checkers::{EventRef, EventType, History};
 
-use super::answers::is_served;
 use super::disturbances::{recovery_limit, span_of};
+use super::service::answers::is_served;
 use crate::record::nemesis::{Attempt, NemesisLog};
 use crate::record::server_events::{Change, Observed};
 use crate::record::stored_plan::StoredPlan;

@@ -3,7 +3,23 @@
 pub use model::crash_cause::{CrashCause, ProtocolMistake};
 use serde::{Deserialize, Serialize};
 
+use super::nemesis::Crash;
 use super::nemesis::events::{CrashEvent, Payload};
+
+/// Stands in place of the node in the exit of a client program. No node has a space in its name.
+pub const CLIENT_PROGRAM: &str = "the client program";
+
+impl Crash {
+    /// Returns whether a client program has exited. That explains nothing about the servers.
+    pub(crate) fn is_of_client(&self) -> bool {
+        self.node == CLIENT_PROGRAM
+    }
+
+    /// Returns the subject of a sentence about it.
+    pub(crate) fn who(&self) -> String {
+        if self.is_of_client() { self.node.clone() } else { format!("the server on {}", self.node) }
+    }
+}
 
 /// What the engine knew when a process exited. The event of the crash has these fields too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -47,7 +47,7 @@ impl FromValue for SeveralPrimariesEvent {
 }
 
 /// A server has not served again since it was restarted with other options.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FailedUpgradeEvent {
     /// Its node.
     pub node: String,

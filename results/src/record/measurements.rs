@@ -30,6 +30,9 @@ pub(crate) struct Measurement {
     pub(crate) status: LimitStatus,
     /// The length of the outage, or the latency at the percentile.
     pub(crate) measured_ms: Option<f64>,
+    /// The latency at the percentile, if the requests that were due but not sent raise it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) due_ms: Option<f64>,
     /// The start and the end of that outage or operation, in ns.
     pub(crate) span: Option<(u64, u64)>,
     /// A few words for the summary.

@@ -17,6 +17,9 @@ pub struct WorkerTestEvent {
     pub tested: Vec<String>,
     /// The workers that the test has stopped.
     pub stopped: Vec<String>,
+    /// The acknowledged jobs that had waited for the whole recovery limit when it stopped them, although they were idle.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stranded: Vec<i64>,
 }
 
 /// A part of a service has not recovered, although the rest has.

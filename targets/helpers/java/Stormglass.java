@@ -353,6 +353,7 @@ public abstract class Stormglass {
         Stormglass client;
         // The monitor guards these, so that an operation never starts after its `fail`.
         Object pending, process;
+        String operation;
         boolean mayHaveEffect, expired, usesLocks;
         /** Whether the client has connected, and outlives errors and this worker. */
         boolean isKept;
@@ -410,6 +411,7 @@ public abstract class Stormglass {
             }
             process = currentProcess == null ? sample.greeting.get("process") : currentProcess;
             pending = id;
+            operation = f;
             mayHaveEffect = false;
             usesLocks |= f.equals("acquire");
             Future<?> timer = TIMER.schedule(() -> expire(id), sample.timeout * 9L / 8, TimeUnit.MILLISECONDS);
@@ -417,6 +419,7 @@ public abstract class Stormglass {
                 Answer answer = perform(id, f, value);
                 timer.cancel(false);
                 if (inTime(() -> pending = null)) send(answer.line);
+                else reportCall(Map.of("event", "returned", "id", id));
                 if (!answer.keepConnection) disconnect();
             });
             return this;
@@ -426,7 +429,13 @@ public abstract class Stormglass {
             // Stormglass pauses lock holders, and only it knows for how long.
             if (!id.equals(pending) || usesLocks) return;
             expired = true;
+            reportCall(Map.of("event", "running", "id", id, "f", operation));
             send(encode(Map.of("id", id, "type", mayHaveEffect ? "info" : "fail", "error", "timeout")));
+        }
+
+        /** Says what becomes of a call that has timed out in a kept object. */
+        void reportCall(Map<String, Object> notice) {
+            if (reconnects && isKept && Boolean.TRUE.equals(sample.greeting.get("open_calls"))) send(encode(notice));
         }
 
         /** Runs the action unless the deadline has passed, and returns whether it did. */

@@ -271,6 +271,7 @@ class Session {
     const expire = () => {
       progress.expired = true;
       if (this.keepsClient()) this.abandoned.add(call);
+      if (this.isKept) this.reportCall({ event: "running", id: request.id, f: request.f });
       send(this.answer(request.id, progress.mayHaveEffect ? "info" : "fail", { error: "timeout" }));
       this.disconnect(true);
     };
@@ -280,11 +281,16 @@ class Session {
     const call = this.perform(request, progress).then(async ([line, keepConnection]) => {
       clearTimeout(timer);
       this.abandoned.delete(call);
-      if (progress.expired) return;
+      if (progress.expired) return this.reportCall({ event: "returned", id: request.id });
       send(line);
       if (!keepConnection) await this.disconnect();
     });
     this.running = call;
+  }
+
+  /** Says what becomes of a call that has timed out in a kept object. @param {object} notice */
+  reportCall(notice) {
+    if (this.reconnects && this.greeting.open_calls) send(`${JSON.stringify(notice)}\n`);
   }
 
   /** Waits for every call, and closes the client even if it was kept. */

@@ -1,6 +1,7 @@
 //! The line with which a program answers a request.
 
 use checkers::Value;
+use model::error_code::{as_status, code_in};
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -20,8 +21,9 @@ impl Answer {
     /// Returns whether the program calls its `fail` contention. The protocol also has a word for that, which
     /// programs used before it had the field.
     pub(super) fn is_contention(&self) -> bool {
-        let has_word =
-            || self.error.as_ref().and_then(Value::as_str).is_some_and(|it| it.contains("conflict"));
+        let error = self.error.as_ref().and_then(Value::as_str).unwrap_or_default();
+        let is_server_error = || code_in(error).and_then(as_status).is_some_and(|status| status >= 500);
+        let has_word = || error.contains("conflict") && !is_server_error();
         self.contention.unwrap_or_else(has_word)
     }
 }
@@ -37,4 +39,19 @@ pub(super) enum Kind {
     Ok,
     Fail,
     Info,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_word_for_contention_does_not_outweigh_a_server_error() {
+        for (error, expected) in
+            [("HTTP 409: conflict", true), ("HTTP 503: cannot check for a conflict", false)]
+        {
+            let answer = serde_json::json!({"id": 1, "type": "fail", "error": error});
+            assert_eq!(Answer::deserialize(answer).unwrap().is_contention(), expected, "{error}");
+        }
+    }
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use checkers::Value;
+use model::crash_cause::CrashCause;
 use serde::{Deserialize, Serialize};
 use serving::internal::child::{ErrorLog, ProcessGroup, Streams, read_line};
 use tokio::io::{AsyncWriteExt, BufReader};
@@ -24,7 +25,6 @@ use super::broken_rule::BrokenRule;
 use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
 use super::kept::WITNESS;
-use super::programs::RuleSink;
 use super::{Program, Programs};
 use crate::types::assertions::{Banner, assertion_variables};
 
@@ -52,7 +52,17 @@ struct Request<'a, V> {
 #[derive(Deserialize)]
 #[serde(tag = "event", rename_all = "lowercase", deny_unknown_fields)]
 enum Notice {
-    Lost { lock: Option<String> },
+    Lost {
+        lock: Option<String>,
+    },
+    /// The call for this request has timed out, and goes on in a library object that is kept.
+    Running {
+        id: u64,
+        f: String,
+    },
+    Returned {
+        id: u64,
+    },
 }
 
 pub(super) struct ClientProcess {
@@ -67,6 +77,8 @@ pub(super) struct ClientProcess {
     errors: Arc<Mutex<ErrorLog>>,
     pub(super) handshake_done: bool,
     last_id: u64,
+    /// Whether its exit is still to be reported.
+    is_judged: bool,
 }
 
 impl Drop for ClientProcess {
@@ -74,6 +86,7 @@ impl Drop for ClientProcess {
         self.handle.detach();
         self.stdout.abort();
         self.stderr.abort();
+        self.programs.open_calls.forget(self.process.id());
     }
 }
 
@@ -107,7 +120,7 @@ impl ClientProcess {
             Arc::clone(&handle),
             Arc::clone(&any_order),
             secrets.clone(),
-            programs.broken_rules.clone().filter(|_| is_judged),
+            is_judged.then(|| (Arc::clone(programs), process.id())),
         );
         let mut running = ClientProcess {
             stdout: tokio::spawn(read),
@@ -121,6 +134,7 @@ impl ClientProcess {
             errors,
             handshake_done: false,
             last_id: 0,
+            is_judged,
         };
         running.send(&encode(&Request { id: 0, f: "hello", value: &greeting.value, process: None })?).await?;
         Ok(running)
@@ -234,7 +248,14 @@ impl ClientProcess {
         self.handle.exited();
         self.handle.detach();
         let status = timeout(EXIT_TIMEOUT, self.process.wait()).await;
-        let _ = timeout(EXIT_TIMEOUT, &mut self.stderr).await;
+        if !self.stderr.is_finished() {
+            let _ = timeout(EXIT_TIMEOUT, &mut self.stderr).await;
+        }
+        if let (Ok(Ok(status)), Some(receive)) = (&status, self.programs.exits.get())
+            && std::mem::take(&mut self.is_judged)
+        {
+            receive(CrashCause::of_status(*status), lock(&self.errors).last_lines().join("\n"));
+        }
         let summary = match status {
             Ok(Ok(status)) => format!("the client exited ({status})"),
             _ => "the client closed its standard output".to_owned(),
@@ -253,14 +274,14 @@ fn encode<V: Serialize>(request: &Request<'_, V>) -> Result<Vec<u8>, String> {
 }
 
 /// Forwards answers until the first error. It also runs between operations, because the history needs
-/// the time of a notice.
+/// the time of a notice. `judged` has the registry and the id of a program whose reports count.
 async fn read_stdout(
     stdout: ChildStdout,
     answers: mpsc::Sender<Result<Answer, String>>,
     handle: Arc<ProgramHandle>,
     any_order: Arc<AtomicBool>,
     secrets: Secrets,
-    broken_rules: RuleSink,
+    judged: Option<(Arc<Programs>, u32)>,
 ) {
     let (mut stdout, mut line, mut id) = (BufReader::new(stdout), Vec::new(), 0);
     let mut banner = Banner::default();
@@ -273,13 +294,20 @@ async fn read_stdout(
             Err(error) => Err(format!("cannot read the client's answer: {error}")),
         };
         let is_last = answer.is_err();
-        if is_last && let Ok(Notice::Lost { lock }) = serde_json::from_slice(&line) {
-            handle.lose(&lock.map(Value::from).unwrap_or_default());
+        if is_last && let Ok(notice) = serde_json::from_slice(&line) {
+            match (notice, &judged) {
+                (Notice::Lost { lock }, _) => handle.lose(&lock.map(Value::from).unwrap_or_default()),
+                (Notice::Running { id, f }, Some((programs, pid))) => {
+                    programs.open_calls.note_running(*pid, id, &f)
+                }
+                (Notice::Returned { id }, Some((programs, pid))) => programs.open_calls.note_return(*pid, id),
+                (Notice::Running { .. } | Notice::Returned { .. }, None) => {}
+            }
             continue;
         }
         if is_last && let Some(mut rule) = BrokenRule::parse(&line) {
             rule.message = secrets.mask(&rule.message);
-            if let Some(receive) = &broken_rules {
+            if let Some(receive) = judged.as_ref().and_then(|(programs, _)| programs.broken_rules.as_ref()) {
                 receive(rule);
             }
             continue;

@@ -20,6 +20,7 @@ mod handle;
 pub mod helpers;
 pub(crate) mod kept;
 mod offer;
+mod open_calls;
 mod programs;
 mod shared;
 
@@ -170,6 +171,7 @@ impl ExternalClient {
         if greeting.process == WITNESS {
             greeting.value["keep"] = true.into();
         }
+        greeting.value["open_calls"] = true.into();
         greeting.secrets = programs.secrets.clone();
         ExternalClient {
             program,
@@ -262,6 +264,12 @@ impl ExternalClient {
     /// Starts the program if needed and completes the handshake. Errors are definite, because no
     /// operation has been sent.
     async fn ready(&mut self) -> Result<(), ClientError> {
+        if let Some(Running::Alone(process)) = &mut self.running
+            && !process.is_usable()
+        {
+            // It exited between two operations, and that is judged too.
+            process.describe_exit().await;
+        }
         let usable = self.running.take().and_then(|running| match running {
             Running::Alone(process) => process.is_usable().then_some(Running::Alone(process)),
             // A client that has lost its state must continue as a new process, which takes an `info`.

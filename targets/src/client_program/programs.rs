@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use checkers::{Name, Process};
+use model::crash_cause::CrashCause;
 use serde_json::{Value as Json, json};
 use serving::internal::CollectTree;
 use tokio::sync::{Notify, oneshot};
@@ -16,6 +17,7 @@ use super::completion::Rules;
 use super::greeting::Secrets;
 use super::handle::{Cause, EventSink, ProgramHandle};
 use super::kept::Kept;
+use super::open_calls::OpenCalls;
 use super::shared::Pool;
 
 /// The number of recent latencies from which the duration of an operation is estimated.
@@ -32,6 +34,9 @@ tokio::task_local! {
 
 /// Receives the broken rules that programs report.
 pub(super) type RuleSink = Option<Arc<dyn Fn(BrokenRule) + Send + Sync>>;
+
+/// Receives the cause of each exit, and the end of that program's standard error.
+type ExitSink = Box<dyn Fn(CrashCause, String) + Send + Sync>;
 
 /// A fault that affects the process group of a client program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +124,8 @@ pub struct Programs {
     /// What the first answer to `hello` has declared, if anything.
     pub(super) reconnects: OnceLock<Option<bool>>,
     pub(super) kept: Kept,
+    pub(super) open_calls: OpenCalls,
+    pub(super) exits: OnceLock<ExitSink>,
     pub(super) secrets: Secrets,
     pub(crate) rules: Rules,
     seed: u64,
@@ -189,6 +196,18 @@ impl Programs {
     #[doc(hidden)]
     pub fn on_broken_rule(&mut self, receive: impl Fn(BrokenRule) + Send + Sync + 'static) {
         self.broken_rules = Some(Arc::new(receive));
+    }
+
+    /// Passes each later exit that no fault has caused to `receive`, with the end of the program's standard error.
+    #[doc(hidden)]
+    pub fn on_exit(&self, receive: impl Fn(CrashCause, String) + Send + Sync + 'static) {
+        self.exits.get_or_init(|| Box::new(receive));
+    }
+
+    /// Returns the operation of each call that a kept client has given up and that still runs, and how long ago that was.
+    #[doc(hidden)]
+    pub fn open_calls(&self) -> Vec<(String, Duration)> {
+        self.open_calls.with_ages()
     }
 
     /// Masks `secret` in the errors and logs of all programs.

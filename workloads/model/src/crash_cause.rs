@@ -49,6 +49,18 @@ impl CrashCause {
         CrashCause::Signal { name: name.to_owned() }
     }
 
+    /// Returns the cause of a real process's end.
+    #[cfg(unix)]
+    pub fn of_status(status: std::process::ExitStatus) -> Self {
+        let Some(number) = std::os::unix::process::ExitStatusExt::signal(&status) else {
+            return CrashCause::Exit { code: status.code().unwrap_or_default() };
+        };
+        let name = usize::try_from(number - 1).ok().and_then(|index| SIGNALS.get(index));
+        CrashCause::Signal {
+            name: name.map_or_else(|| format!("signal {number}"), |name| (*name).to_owned()),
+        }
+    }
+
     /// Returns the signal that ended the process. A shell, a JVM or a container turns it into an exit code.
     pub fn signal_name(&self) -> Option<&str> {
         match self {

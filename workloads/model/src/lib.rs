@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`answer`] | why an operation did not succeed |
+//! | [`error_code`] | the code in the text of an error |
 //! | [`crash_cause`] | why a process ended |
 //! | [`start_failure`] | why a server did not start |
 //! | [`deployment`] | what ran in containers or pods |
@@ -15,6 +16,7 @@
 pub mod answer;
 pub mod crash_cause;
 pub mod deployment;
+pub mod error_code;
 pub mod exit_code;
 pub mod names;
 pub mod start_failure;

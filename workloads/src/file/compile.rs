@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::check::{Check, Origin, Program, built_in};
 use super::draw::{Caller, Draw, State};
-use super::field::{Field, Location, Parsed};
+use super::field::{Field, LISTS_OF_OPERATIONS, Location, Parsed};
 use super::options::Options;
 use super::step::{Body, Phase, Step, Steps};
 use super::template::{Source, Variable};
@@ -45,6 +45,7 @@ pub(super) struct Compiled {
     named_checks: Vec<Field>,
     pub(super) read_only: Vec<Name>,
     idempotent: Vec<String>,
+    blocking: Vec<String>,
     pub(super) samples: Vec<Sample>,
     /// The capabilities from `requires` and `extends`.
     pub(super) declared: Vec<Capability>,
@@ -79,6 +80,7 @@ impl Compiled {
             named_checks: Vec::new(),
             read_only: root.strings_of("read_only")?.into_iter().map(Name::from).collect(),
             idempotent: root.strings_of("idempotent")?,
+            blocking: root.strings_of("blocking")?,
             samples: Vec::new(),
             declared,
             root,
@@ -210,7 +212,7 @@ impl Compiled {
             if known.contains(&f) { Ok(()) } else { Err(at.unknown("operation", f, &known)) }
         };
         let ignored = self.named_checks.iter().flat_map(|entry| entry.items_of("ignore"));
-        for field in ignored.chain(self.root.items_of("read_only")).chain(self.root.items_of("idempotent")) {
+        for field in ignored.chain(LISTS_OF_OPERATIONS.iter().flat_map(|list| self.root.items_of(list))) {
             verify(field.string()?, &field.at)?;
         }
         self.variables.iter().try_for_each(|variable| match &variable.source {
@@ -231,8 +233,11 @@ impl Compiled {
         };
         let mut others = self.base.as_ref().map(|base| base.operations()).unwrap_or_default();
         if self.generator.is_some() {
-            let names =
-                self.read_only.iter().map(Name::as_str).chain(self.idempotent.iter().map(String::as_str));
+            let names = self
+                .read_only
+                .iter()
+                .map(Name::as_str)
+                .chain(self.idempotent.iter().chain(&self.blocking).map(String::as_str));
             others.extend(crate::capability::operations_of(&self.declared));
             others.extend(names.map(|f| Operation::new(f, Value::Nil)));
         }
@@ -241,6 +246,7 @@ impl Compiled {
             if all.iter().all(|known| known.name() != operation.name()) {
                 operation.read_only |= self.is_read_only(operation.name());
                 operation.idempotent |= self.idempotent.iter().any(|f| f == operation.name());
+                operation.blocking = self.blocking.iter().any(|f| f == operation.name());
                 all.push(operation);
             }
         }

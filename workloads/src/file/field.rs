@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 pub(super) use crate::document::{Data, Field, FileError, Location, Parsed, plain};
 
 /// The fields at the top of a workload.
-pub(super) const FIELDS: [&str; 12] = [
+pub(super) const FIELDS: [&str; 13] = [
     "summary",
     "check",
     "setup",
@@ -17,10 +17,13 @@ pub(super) const FIELDS: [&str; 12] = [
     "options",
     "read_only",
     "idempotent",
+    "blocking",
     "extends",
     "generator",
     "requires",
 ];
+/// The fields that name operations with a property.
+pub(super) const LISTS_OF_OPERATIONS: [&str; 3] = ["read_only", "idempotent", "blocking"];
 
 /// The size limit of a workload file.
 pub const MAX_MIB: u64 = 1;
@@ -79,7 +82,7 @@ impl Field {
     /// Like [`table`](Self::table), and explains a field of the workload that TOML has put into this table.
     pub(super) fn allow(&self, known: &[&str]) -> Parsed<()> {
         let Some((key, field)) = self.unknown_entry(known)? else { return Ok(()) };
-        let reason = if matches!(key.as_str(), "read_only" | "idempotent") {
+        let reason = if LISTS_OF_OPERATIONS.contains(&key.as_str()) {
             format!("write `{key} = [\"NAME\"]` at the top of the workload, before any table")
         } else if FIELDS.contains(&key.as_str()) && key != "values" {
             format!("`{key}` does not belong to this table; move it above the first table")

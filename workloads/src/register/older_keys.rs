@@ -1,4 +1,4 @@
-//! A small sample of the keys that were retired long ago, spread evenly from the first one.
+//! The keys that were retired long ago, with a small sample that is spread evenly from the first one.
 //!
 //! A server can lose all its data early in a run. If clients overwrite the active keys before they read them, only an
 //! older key shows that.
@@ -10,20 +10,24 @@ const MAX_KEYS: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct OlderKeys {
     sample: Vec<Value>,
-    offered: u64,
+    all: Vec<Value>,
     halvings: u32,
 }
 
 impl OlderKeys {
     pub(super) fn offer(&mut self, key: Value) {
-        if self.offered.is_multiple_of(1 << self.halvings) {
-            self.sample.push(key);
+        if self.all.len().is_multiple_of(1 << self.halvings) {
+            self.sample.push(key.clone());
         }
-        self.offered += 1;
+        self.all.push(key);
         if self.sample.len() > MAX_KEYS {
             self.sample = self.sample.iter().step_by(2).cloned().collect();
             self.halvings += 1;
         }
+    }
+
+    pub(super) fn all(&self) -> &[Value] {
+        &self.all
     }
 
     pub(super) fn sample(&self) -> &[Value] {

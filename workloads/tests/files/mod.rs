@@ -185,11 +185,12 @@ fn options_are_typed_and_select_checks() {
 #[test]
 fn own_operations_are_described_and_imply_no_capability() {
     let workload = unchecked(
-        "read_only = 'peek'\nidempotent = 'create'\nsetup.f = 'create'\nload = [{ f = 'peek' }, { f = 'add', value = 1 }]",
+        "read_only = 'peek'\nblocking = 'peek'\nidempotent = 'create'\nsetup.f = 'create'\nload = [{ f = 'peek' }, { f = 'add', value = 1 }]",
     );
     let operations = workload.operations();
     let found: Vec<_> = operations.iter().map(|it| (it.name(), it.read_only, it.idempotent)).collect();
     assert_eq!(found, [("create", false, true), ("peek", true, false), ("add", false, false)]);
+    assert_eq!(Vec::from_iter(operations.iter().map(|it| it.blocking)), [false, true, false]);
     assert_eq!(workload.requires(), []);
 }
 

@@ -5,6 +5,7 @@ mod connections;
 pub(super) mod containers;
 mod definitions;
 mod file_points;
+pub(super) mod optional_roles;
 mod places;
 mod processes;
 pub(super) mod refusal;

@@ -64,6 +64,7 @@ impl Plan {
             diskless: !self.target.about().uses_disk,
             fail_on_timeout: self.fail_on_timeout,
             limits: self.limits.clone(),
+            claims_optional_roles: self.claims_optional_roles,
             built_in_clients: !self.limits.is_empty() && !self.has_client_program(),
             log_rules: Some(self.log_rules.clone()).filter(|rules| *rules != LogRules::default()),
             ..StoredPlan::default()

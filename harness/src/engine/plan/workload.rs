@@ -150,6 +150,7 @@ impl Plan {
         let operations = self.workload.operations();
         let mut event = OperationsEvent::default();
         event.read_only = operations.iter().filter(is_unusual).map(|it| it.name().to_owned()).collect();
+        event.blocking = operations.iter().filter(|it| it.blocking).map(|it| it.name().to_owned()).collect();
         event.custom = self.has_custom_operations();
         (event != OperationsEvent::default()).then_some(event)
     }

@@ -3,6 +3,7 @@
 mod before_load;
 mod clients;
 mod crashes;
+mod evidence;
 mod for_tests;
 mod settling;
 mod start;
@@ -372,6 +373,8 @@ impl Phases<'_> {
         generators.verify().await.map_err(ExecuteError::Generator)?;
         // The end of each set-up has ended the faults on client programs.
         self.programs.allow_pauses();
+        self.programs.on_exit(crashes::of_clients(self.recorder));
+        self.count_shares();
         self.phase(phase::LOAD);
         self.progress.count_down(self.plan.time_limit);
         let mut generator: Box<dyn Generator> = match &self.scenarios {
@@ -413,6 +416,7 @@ impl Phases<'_> {
             plan: self.plan,
             cluster: self.cluster,
             runner: self.runner,
+            programs: &self.programs,
             recorder: self.recorder,
             progress: self.progress,
             expected_crashes: self.expected_crashes,
@@ -437,7 +441,7 @@ impl Phases<'_> {
             let end = self.recorder.now().saturating_add(self.plan.longest_final_wait().as_nanos() as u64);
             scenarios.conclude(&mut load, end, self.interrupt).await?;
         }
-        if let Some(reads) = generators.finals(workload.final_generator(&workload_options))
+        if let Some(reads) = generators.finals(self.final_generator(&workload_options))
             && !self.interrupt.is_raised()
             && !healed.is_dead
             && unhealed.lost.len() < self.cluster.names().len()

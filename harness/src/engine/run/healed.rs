@@ -1,19 +1,25 @@
-//! The recovery phase, which decides whether the system works again after all faults are healed.
+//! The recovery phase, which asks whether the system works again after all faults are healed, and records what it saw.
 
 use std::time::Duration;
 
 use machines::interrupt::Interrupt;
 use machines::nodes::Cluster;
-use results::internal::{Awaited, StuckPart, StuckPartEvent};
-use results::run_results::Recovery;
+use results::internal::{
+    Awaited, ClientsSeen, DamagedServer, OpenCall, PartSeen, RecoveryWait, ServersDown, Sought, StuckPart,
+    StuckPartEvent, forgotten_calls,
+};
+use results::nemesis::NemesisLog;
+use targets::clients::external::Programs;
 use workloads::Generator;
 
+use super::backlog::HeldBack;
 use super::failure::ExecuteError;
 use super::load::Load;
 use super::parts;
 use super::progress::Progress;
 use super::rate::Rate;
-use super::recovery::{UntilServing, WithHolders, is_excused};
+use super::recovery::asking::{Claims, UntilSettled};
+use super::recovery::{UntilServing, WithHolders, waits};
 use super::releases::{SharedLoad, UntilReleased};
 use crate::engine::patience::Patience;
 use crate::engine::plan::Plan;
@@ -28,11 +34,18 @@ const WAIT_WITHOUT_SERVERS: Duration = Duration::from_secs(1);
 /// New clients get this long, and two timeouts, to show that only the old ones are broken.
 const WAIT_FOR_NEW_CLIENTS: Duration = Duration::from_secs(2);
 
+/// The run asks for this long past the recovery limit, because only what fails after the limit has no excuse.
+const PAST_THE_LIMIT: Duration = Duration::from_secs(1);
+
+/// Bounds the rounds of asking if the workload has no more operations.
+const MAX_ROUNDS: usize = 5;
+
 /// A run whose faults are healed.
 pub(super) struct Healed<'a> {
     pub(super) plan: &'a Plan,
     pub(super) cluster: &'a Cluster,
     pub(super) runner: &'a FaultRunner,
+    pub(super) programs: &'a Programs,
     pub(super) recorder: &'a Recorder,
     pub(super) progress: &'a Progress,
     pub(super) expected_crashes: &'a ExpectedCrashes,
@@ -68,12 +81,17 @@ impl Healed<'_> {
         if let Some(event) = &failed_upgrade {
             record_event(self.recorder, event);
         }
-        let Some(reason) = failed_upgrade.map(|event| event.reason()).or(unstable) else {
+        let Some(awaited) =
+            failed_upgrade.map(Sought::Upgrade).or(unstable.map(|it| Sought::Nodes(Some(it))))
+        else {
             return Ok(is_serving);
         };
-        let seconds = Some(self.recorder.now().saturating_sub(began) as f64 / 1e9);
-        record_event(self.recorder, &Recovery { recovered: Some(false), seconds, reason });
+        waits::record(self.recorder, Some(self.seconds_since(began)), awaited);
         Ok(false)
+    }
+
+    fn seconds_since(&self, time: u64) -> f64 {
+        self.recorder.now().saturating_sub(time) as f64 / 1e9
     }
 
     /// Waits longer only if the clients are served. Otherwise the run has done so for them.
@@ -96,32 +114,28 @@ impl Healed<'_> {
         }
     }
 
-    /// Returns whether damaged files explain that the system, or one of its roles, does not work.
-    fn is_excused(&self, unhealed: &Unhealed) -> bool {
-        let is_role_excused = |role: &targets::internal::Role| {
-            let lost = unhealed.lost.iter().filter(|node| role.has(node)).cloned().collect();
-            is_excused(&Unhealed { lost, ..unhealed.clone() }, role.nodes.len())
-        };
-        is_excused(unhealed, self.cluster.names().len())
-            || self.plan.target.roles().iter().any(is_role_excused)
-    }
-
-    /// Continues the workload until every client has succeeded or the recovery
-    /// limit passes. Clients whose home node is in `lost` are exempt. Records the outcome and returns
-    /// whether the system recovered.
+    /// Continues the workload until every client has succeeded and every part has worked, or the recovery limit
+    /// passes. Clients whose home node is in `lost` are exempt. Records the wait, and returns whether the clients
+    /// are served.
     async fn await_clients(
         &self,
         load: &mut Load,
-        WithHolders { load: generator, holders, changes }: WithHolders,
+        WithHolders { load: mut generator, holders, changes }: WithHolders,
         blocking: Option<SharedLoad>,
-        unhealed @ Unhealed { lost, servers, .. }: &Unhealed,
+        unhealed @ Unhealed { lost, .. }: &Unhealed,
     ) -> Result<bool, ExecuteError> {
+        let mut down = self.servers_down(unhealed);
+        let is_hopeless = self.is_dead || down.is_excuse();
         let names = self.cluster.serving();
         let home_node = |thread: &u32| names.get(*thread as usize % names.len().max(1));
         let all = self.plan.concurrency;
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
-        let mut until_serving = UntilServing::new(generator, required).with_changes(changes);
+        let mut until_serving = UntilServing::new(&mut generator, required).with_changes(changes);
+        // Stored simulations must keep their events.
+        if !self.plan.backend.kind().has_virtual_time() {
+            until_serving = until_serving.sharing_turns();
+        }
         let needs_one = self.plan.target.about().may_serve_on_one_node;
         if needs_one {
             until_serving = until_serving.taking_one();
@@ -140,8 +154,7 @@ impl Healed<'_> {
             is_read_only = self.end_wait(&mut until_serving, began);
             let is_late = is_read_only || until_serving.served_at().is_none();
             if is_late
-                && !self.is_dead
-                && !self.is_excused(unhealed)
+                && !is_hopeless
                 && let Some(limit) = load.longer_wait(self.patience, Awaited::Recovery, self.interrupt).await
             {
                 self.run_for(limit, load, &mut until_serving, blocking.clone()).await?;
@@ -153,7 +166,7 @@ impl Healed<'_> {
         }
         let now = self.recorder.now();
         let stuck = until_serving.refused();
-        if stuck > 0 && !self.is_dead && !self.is_excused(unhealed) && self.runner.keeps_clients() {
+        if stuck > 0 && !is_hopeless && self.runner.keeps_clients() {
             load.replace_clients()?;
             let limit = WAIT_FOR_NEW_CLIENTS + 2 * self.plan.op_timeout;
             self.run_for(limit, load, &mut until_serving, blocking).await?;
@@ -164,29 +177,72 @@ impl Healed<'_> {
                 return Ok(true);
             }
         }
-        let down = self.describe_damaged(lost).await;
-        let served_at = until_serving.served_at().map(|_| began + until_serving.unavailable_for());
-        let (recovered, at, reason) = match served_at.filter(|_| !is_read_only) {
-            Some(at) if needs_one => (Some(true), at, "a client was served".to_owned()),
-            Some(at) if lost.is_empty() => (Some(true), at, "every client was served".to_owned()),
-            Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
-            None if self.is_excused(unhealed) => (None, now, down),
-            None if is_read_only => (Some(false), now, "reads succeeded, but no change did".to_owned()),
-            None => match (until_serving.refused(), until_serving.never_asked()) {
-                (0, unasked) => {
-                    (None, now, format!("{unasked} of {clients} clients had no operation to try"))
-                }
-                _ if needs_one => (Some(false), now, "no client had an ok operation".to_owned()),
-                (refused, _) => {
-                    let cause = servers.first().map(|error| format!(". {error}"));
-                    let cause = cause.unwrap_or_default();
-                    (Some(false), now, format!("{refused} of {clients} clients had no ok operation{cause}"))
-                }
-            },
+        self.note_running(&mut down).await;
+        let mut seen = ClientsSeen {
+            clients,
+            needs_one,
+            served_after: until_serving.served_at().map(|_| until_serving.unavailable_for() as f64 / 1e9),
+            unserved: until_serving.refused(),
+            unasked: until_serving.never_asked(),
+            refuses_changes: is_read_only,
+            down,
+            ..ClientsSeen::default()
         };
-        let seconds = at.saturating_sub(began) as f64 / 1e9;
-        record_event(self.recorder, &Recovery { recovered, seconds: Some(seconds), reason });
-        Ok(recovered == Some(true))
+        let are_served = seen.are_served();
+        let mut faults = NemesisLog::default();
+        if are_served && self.recorder.shares(|_| ()).is_some() && self.runner.parts.failure().is_none() {
+            let claims =
+                Claims { plan: self.plan, recorder: self.recorder, programs: self.programs, exempt: lost };
+            let spent = Duration::from_nanos(now.saturating_sub(began));
+            let rest = self.plan.recovery_limit.saturating_sub(spent).max(self.plan.recovery_limit / 2);
+            faults = self.ask_for(rest, load, &mut generator, &claims, &mut seen).await?;
+            if seen.has_broken_part(&faults)
+                && let Some(more) = load.longer_wait(self.patience, Awaited::Recovery, self.interrupt).await
+            {
+                faults = self.ask_for(more, load, &mut generator, &claims, &mut seen).await?;
+            }
+            if self.interrupt.is_raised() {
+                return Ok(false);
+            }
+        }
+        let wait = RecoveryWait { seconds: Some(self.seconds_since(began)), awaited: Sought::Clients(seen) };
+        record_event(self.recorder, &wait.into_event(&faults));
+        Ok(are_served)
+    }
+
+    /// Asks while a claim is open, and puts what the parts have shown into `seen`. Returns the faults that may
+    /// explain its open calls.
+    async fn ask_for(
+        &self,
+        limit: Duration,
+        load: &mut Load,
+        generator: impl Generator,
+        claims: &Claims<'_>,
+        seen: &mut ClientsSeen,
+    ) -> Result<NemesisLog, ExecuteError> {
+        let limit = limit.saturating_add(PAST_THE_LIMIT);
+        let end = self.recorder.now().saturating_add(limit.as_nanos() as u64);
+        let mut without_backlog = HeldBack::new(generator, self.plan, &self.runner.parts, 0);
+        let mut now = self.recorder.now();
+        // A request that was still under way at the end of a round can fail, and open a claim again.
+        for _ in 0..MAX_ROUNDS {
+            let rest = Duration::from_nanos(end.saturating_sub(now));
+            self.run_for(rest, load, &mut UntilSettled::new(&mut without_backlog, claims, end), None).await?;
+            now = self.recorder.now();
+            if now >= end || self.interrupt.is_raised() || !claims.is_part_open(now) {
+                break;
+            }
+        }
+        let parts = self.recorder.shares(|shares| shares.parts(claims.exempt, now));
+        seen.parts = parts.map(|parts| parts.into_iter().filter(PartSeen::is_notable).collect());
+        seen.open_calls = claims.open_calls();
+        let faults = claims.faults_of(&seen.open_calls);
+        // A call that has only just timed out may still return.
+        let is_young = |call: &&OpenCall| call.span.1.saturating_add(limit.as_nanos() as u64 / 2) > now;
+        let young =
+            Vec::from_iter(forgotten_calls(&seen.open_calls, &faults).into_iter().filter(is_young).cloned());
+        seen.open_calls.retain(|call| !young.contains(call));
+        Ok(faults)
     }
 
     /// Returns whether the clients are served, but the system has refused every change since `began`.
@@ -222,20 +278,28 @@ impl Healed<'_> {
         }
     }
 
-    /// Says what became of the servers that did not come back because their files were damaged.
-    async fn describe_damaged(&self, nodes: &[String]) -> String {
-        let mut states = Vec::new();
-        for node in nodes {
-            let Some(why) = self.expected_crashes.damage_reason(node) else { continue };
-            if self.cluster.server_state(node).await.is_ok_and(|state| state.running) {
-                let state = format!("{node} runs, but did not become ready after {why}");
-                // A server that stops shows the damage to its operator. One that runs can hide it.
+    fn servers_down(&self, Unhealed { lost, servers, .. }: &Unhealed) -> ServersDown {
+        let damaged = |node: &String| {
+            let role = self.plan.target.roles().iter().find(|role| role.has(node));
+            DamagedServer {
+                node: node.clone(),
+                damage: self.expected_crashes.damage_reason(node),
+                is_running: false,
+                role: role.map(|role| role.nodes.clone()).unwrap_or_default(),
+            }
+        };
+        let damaged = lost.iter().map(damaged).collect();
+        ServersDown { nodes: self.cluster.names().len(), damaged, error: servers.first().cloned() }
+    }
+
+    async fn note_running(&self, down: &mut ServersDown) {
+        for server in down.damaged.iter_mut().filter(|server| server.damage.is_some()) {
+            server.is_running =
+                self.cluster.server_state(&server.node).await.is_ok_and(|state| state.running);
+            // A server that stops shows the damage to its operator. One that runs can hide it.
+            if let Some(state) = server.describe().filter(|_| server.is_running) {
                 self.progress.warn(self.recorder, &format!("{state}; its replica may never have caught up"));
-                states.push(state);
-            } else {
-                states.push(format!("{node} does not start because {why}"));
             }
         }
-        states.join("; ")
     }
 }

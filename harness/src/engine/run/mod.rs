@@ -23,7 +23,7 @@
 //! | `releases` | lets the holders of a lock finish while others wait for it |
 //! | `jobs` | records what workers report about their jobs |
 //! | `broken_rules` | records the violations and failed assertions of client programs and workers |
-//! | `healed`, [`recovery`] | the recovery phase; detects that the system serves requests again |
+//! | `healed`, [`recovery`] | the recovery phase; asks until every client, operation and address is served again, and records what it saw |
 //! | `settle` | waits for failovers before the final reads |
 //! | `final_reads` | repeats the final reads while a node lags or does not answer, and waits for the missing elements of a queue |
 //! | `shared` | warnings and cleanup on existing servers |

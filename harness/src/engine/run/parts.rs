@@ -6,11 +6,11 @@ use std::sync::Arc;
 use checkers::internal::{Facts, Stake};
 use machines::interrupt::Interrupt;
 use machines::nodes::cluster::LongerWait;
-use results::internal::{Awaited, FailedUpgradeEvent, StuckPart, StuckPartEvent};
-use results::run_results::Recovery;
+use results::internal::{Awaited, FailedUpgradeEvent, Sought, StuckPart, StuckPartEvent};
 use targets::internal::Role;
 use workloads::Capability;
 
+use super::recovery::waits;
 use crate::engine::patience::Patience;
 use crate::engine::plan::Plan;
 use crate::faults::FaultRunner;
@@ -27,6 +27,7 @@ pub(super) fn of(plan: &Plan, patience: &Arc<Patience>, recorder: &Arc<Recorder>
     Parts::new(PartSettings {
         delivery,
         needs_every_client: !plan.target.about().may_serve_on_one_node,
+        has_own_code: plan.has_client_program() || plan.target.roles().iter().any(|role| role.is_own),
         limit: plan.quiet_limit(),
         job_time: Some(job_time).filter(|_| delivery == Some(Delivery::Jobs)).unwrap_or_default(),
         stoppable: stoppable(plan),
@@ -108,13 +109,12 @@ pub(super) fn record_failure(runner: &FaultRunner, recorder: &Recorder) {
 
 fn record_upgrade(event: &FailedUpgradeEvent, recorder: &Recorder) {
     record_event(recorder, event);
-    record_event(recorder, &Recovery { recovered: Some(false), seconds: None, reason: event.reason() });
+    waits::record(recorder, None, Sought::Upgrade(event.clone()));
 }
 
 pub(super) fn record_stuck(event: &StuckPartEvent, recorder: &Recorder) {
     record_event(recorder, event);
-    let seconds = Some(event.seconds);
-    record_event(recorder, &Recovery { recovered: Some(false), seconds, reason: event.reason() });
+    waits::record(recorder, Some(event.seconds), Sought::Part(event.clone()));
 }
 
 /// Returns the nodes whose workers have failed, and may hold jobs.

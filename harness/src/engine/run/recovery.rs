@@ -1,7 +1,9 @@
 //! Detects whether the system serves requests again after the faults.
 
+pub(super) mod asking;
 mod changes;
 mod holders;
+pub(super) mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,16 +11,9 @@ use checkers::{Event, EventType};
 use targets::clients::backoff::is_refusal;
 use workloads::{Context, Generator, Next, Thread};
 
-use crate::faults::runner::Unhealed;
 use changes::Changes;
 use holders::lock_name;
 pub(super) use holders::{Holders, WithHolders};
-
-/// Returns whether damaged files explain why no client is served. They do not if a majority has its files
-/// and one of those servers does not start either.
-pub(super) fn is_excused(Unhealed { lost, servers, .. }: &Unhealed, nodes: usize) -> bool {
-    !lost.is_empty() && (servers.is_empty() || 2 * lost.len() >= nodes)
-}
 
 /// Passes a workload's operations through until every client thread has had an `ok`.
 ///
@@ -42,6 +37,8 @@ pub struct UntilServing<G> {
     /// For each waiting thread whose last answers said that a lock is held, that lock and the wait for the
     /// first of them.
     blocked: BTreeMap<Thread, (String, u64)>,
+    /// Whether the next operation goes to a thread that was served. `None` if none ever does.
+    is_turn_of_served: Option<bool>,
 }
 
 impl<G: Generator> UntilServing<G> {
@@ -60,6 +57,7 @@ impl<G: Generator> UntilServing<G> {
             holders: Holders::default(),
             changes: None,
             blocked: BTreeMap::new(),
+            is_turn_of_served: None,
         }
     }
 
@@ -72,6 +70,12 @@ impl<G: Generator> UntilServing<G> {
     /// Lets one success of any client count for all.
     pub(super) fn taking_one(self) -> Self {
         UntilServing { waiting: [Thread::Client(0)].into(), ..self.taking_turns(1) }
+    }
+
+    /// Gives every second operation to the threads that were served, while others fail. Otherwise one slow node would
+    /// take all of them, and look like an outage of the whole service.
+    pub(super) fn sharing_turns(self) -> Self {
+        UntilServing { is_turn_of_served: Some(false), ..self }
     }
 
     /// Starts from the holds that the load left open.
@@ -163,7 +167,8 @@ impl<G: Generator> Generator for UntilServing<G> {
         }
         // The rate may allow few operations, so they go to the waiting threads first.
         let (mut free, threads) = (ctx.free.to_vec(), ctx.threads);
-        free.sort_by_key(|thread| !self.waiting.contains(thread));
+        let prefers_served = self.is_turn_of_served == Some(true) && !self.failed.is_empty();
+        free.sort_by_key(|thread| self.waiting.contains(thread) == prefers_served);
         self.load.next(&mut ctx.among(&free, threads))
     }
 
@@ -176,6 +181,9 @@ impl<G: Generator> Generator for UntilServing<G> {
             changes.update(event);
         }
         self.asked.insert(counted);
+        if let Some(is_turn_of_served) = self.is_turn_of_served.as_mut().filter(|_| event.is_invoke()) {
+            *is_turn_of_served = self.waiting.contains(&counted);
+        }
         let invoked = self.invoked_at.get(&thread).filter(|_| !self.failed.contains(&counted));
         let waited = event.time.saturating_sub(*invoked.unwrap_or(&began));
         match event.event_type {

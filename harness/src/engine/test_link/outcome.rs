@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use machines::exit::Exit;
 use results::explanation::Explanation;
-use results::internal::{Failure, Gap, Judgement, failed_tests};
+use results::internal::{Failure, Judgement, TestJudgement};
 use results::run_results::RunResults;
 use results::store::file::REPORT;
 use results::text::visible;
@@ -51,16 +51,12 @@ impl Outcome {
     /// `reported` has the fingerprints of the failures that earlier tests were told.
     pub(crate) fn of(judged: &Judged<'_>, faults: FaultsOfTest, reported: &BTreeSet<String>) -> Self {
         let Judged { dir, results, judgement, explanation } = *judged;
-        let own = failed_tests(results);
-        let is_new = |failure: &&Failure| !own.contains(failure) && !reported.contains(&failure.fingerprint);
-        let failures = Vec::from_iter(judgement.failures.iter().filter(is_new));
-        let has_gap = judgement.gaps.iter().any(|gap| *gap != Gap::NoWorkload);
-        let lacks_verdict = has_gap && judgement.failures.is_empty();
-        let is_anomaly = failures.first().is_some_and(|failure| failure.is_anomaly()) && own.is_empty();
+        let of_test = TestJudgement::of(results, judgement, reported);
+        let failures = &of_test.failures;
         let has_ended_early = results.exit_code == Exit::HarnessFailure.code();
 
         let mut lines = Vec::new();
-        if lacks_verdict || is_anomaly || has_ended_early {
+        if of_test.lacks_verdict || of_test.is_anomaly || has_ended_early {
             lines.extend([explanation.title.clone(), explanation.sentence.clone()]);
             lines.extend(explanation.log_tail.iter().map(|line| format!("    {line}")));
         } else {
@@ -70,13 +66,13 @@ impl Outcome {
         let report = std::path::absolute(dir.join(REPORT)).ok();
         lines.extend(report.iter().map(|path| format!("report: {}", path.display())));
         Outcome {
-            passed: failures.is_empty() && !lacks_verdict,
+            passed: of_test.passes(),
             text: Vec::from_iter(lines.iter().map(|line| visible(line))).join("\n"),
             report,
             verdict: results.outcome(),
             anomaly: failures.first().map(|failure| failure.name.clone()),
             faults,
-            has_other_failure: failures.iter().any(|failure| !failure.is_anomaly()),
+            has_other_failure: of_test.has_other_failure(),
         }
     }
 

@@ -28,6 +28,8 @@ pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
 const MAX_RETRIES: usize = 6;
 /// Limits how long the system must serve clients before a fault: normally 1/8 of the fault's duration.
 const MAX_SERVICE_BEFORE_FAULT: Duration = Duration::from_millis(500);
+/// A fault that tests a promise needs more, or an earlier one could explain its failures.
+const SERVICE_BEFORE_ADDED_FAULT: Duration = Duration::from_millis(1500);
 /// An operation that starts sooner than this after a step may have preceded the injection.
 const INJECTION_TIME: Duration = Duration::from_millis(50);
 
@@ -48,6 +50,13 @@ pub(crate) struct Pacing {
     pub(crate) limits_downtime: bool,
     /// The interval of the schedule, if the durations of its faults follow the failover time.
     pub(crate) adapted_interval: Option<Duration>,
+}
+
+impl Pacing {
+    /// Returns whether the plan has added the step to drawn faults, to test a promise. It runs whatever the time limit.
+    fn extends_for(&self, step: &Step) -> bool {
+        step.awaits_recovery && !self.requires_every_step
+    }
 }
 
 /// Why a step that is due does not begin.
@@ -111,7 +120,8 @@ impl Pacer {
     pub(super) fn new(mut steps: Vec<Step>, pacing: Option<Pacing>) -> Self {
         let uptime = pacing.as_ref().map(|pacing| Uptime::at_rate(pacing.rate));
         let pacing = pacing.unwrap_or(Pacing { time_limit: Duration::MAX, ..Pacing::default() });
-        steps.retain(|step| Duration::from_millis(step.at_ms) < pacing.time_limit);
+        steps
+            .retain(|step| Duration::from_millis(step.at_ms) < pacing.time_limit || pacing.extends_for(step));
         steps.sort_by_key(|step| step.at_ms);
         let unused_id = steps.iter().map(|step| step.id.saturating_add(1)).max().unwrap_or(0);
         Pacer {
@@ -262,7 +272,9 @@ impl Pacer {
                 if leaves_no_majority(step) { Some(MIN_PATIENCE) } else { self.failover.patience() };
             waited.zip(patience).is_some_and(|(waited, patience)| waited >= patience) && !awaits_event(step)
         };
-        let ends = move |step: &&Step| is_over && !self.is_required(step) || is_futile(step);
+        let ends = move |step: &&Step| {
+            is_over && !self.is_required(step) || is_futile(step) && !self.pacing.extends_for(step)
+        };
         self.running.iter().filter(ends).map(|step| step.id)
     }
 
@@ -282,8 +294,9 @@ impl Pacer {
         }
         // A step that is scheduled to outlast the load is healed when the load ends.
         let is_redrawn = |step: &Step| step.id >= self.unused_id - self.redrawn as u64;
+        let is_added = |step: &Step| is_redrawn(step) || self.pacing.extends_for(step);
         let outlasts =
-            |step: &Step| Duration::from_millis(end_ms(step)) > self.pacing.time_limit && !is_redrawn(step);
+            |step: &Step| Duration::from_millis(end_ms(step)) > self.pacing.time_limit && !is_added(step);
         if self.running.iter().any(outlasts) {
             return false;
         }
@@ -418,7 +431,10 @@ impl Pacer {
             let is_limited = self.pacing.limits_downtime && !self.is_required(step);
             return (is_limited && !uptime.is_mostly_up()).then_some(Wait::Uptime);
         }
-        let service = (Duration::from_millis(step.for_ms) / 8).min(MAX_SERVICE_BEFORE_FAULT);
+        let service = match self.pacing.extends_for(step) {
+            true => SERVICE_BEFORE_ADDED_FAULT,
+            false => (Duration::from_millis(step.for_ms) / 8).min(MAX_SERVICE_BEFORE_FAULT),
+        };
         // Faults that the schedule overlaps or puts back to back are meant to leave no time between them.
         let mut before = self.healed.iter().filter(|(of, healed)| {
             healed.planned_end_ms < step.at_ms && (**of == class || self.running.is_empty())

@@ -36,6 +36,8 @@ pub(crate) struct PartSettings {
     pub(crate) delivery: Option<Delivery>,
     /// Whether each client must be served. Some systems serve only on one node.
     pub(crate) needs_every_client: bool,
+    /// Whether a client or a role is the user's. The faults on a database alone should also meet its recovery.
+    pub(crate) has_own_code: bool,
     /// The time that a part has to work again.
     pub(crate) limit: Duration,
     /// For how long the harness holds each job.

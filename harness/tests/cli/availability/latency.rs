@@ -46,3 +46,58 @@ fn a_load_that_was_cut_short_is_not_judged() {
     slow().without_phases(&["recovery"]).check().has_status("untested");
     slow().without_phases(&["heal", "recovery"]).check().has_status("untested");
 }
+
+#[test]
+fn the_requests_that_were_due_during_a_freeze_count() {
+    let run = |rate: u64, latency: fn(u64) -> u64| {
+        let answer =
+            move |it: &Turn| if it.time % 20_000 >= 16_000 { Answer::Ok(latency(it.time)) } else { OK };
+        limited(95.0).with_plan("rate", rate.into()).load(answer).check()
+    };
+    let until_thaw = |time| 20_000 - time % 20_000;
+    let checked = run(10, until_thaw).assert_broken(ANOMALY).says("reason", "were due");
+    let limit = &checked.0["checkers"]["limits"]["details"]["limits"][0];
+    assert_eq!(limit["measured_ms"], 1.0);
+    // A fifth of all requests wait for up to 4 s, so a twentieth waits for 3 s.
+    assert!((2_800.0..3_200.0).contains(&limit["due_ms"].as_f64().unwrap()), "{limit}");
+    run(0, until_thaw).assert_kept();
+    // Too few clients for the rate are all busy too, but their queue is not the server's latency.
+    let saturated = Stored::with_limit(json!({"kind": "max-latency", "percentile": 95.0, "ms": 950.0}));
+    saturated.with_plan("rate", 10.into()).load(|_| Answer::Ok(900)).check().assert_kept();
+}
+
+#[test]
+fn the_wait_of_an_operation_that_is_listed_as_blocking_is_no_latency() {
+    let run = || limited(99.0).load(|it| if it.is_read { OK } else { Answer::Ok(300) });
+    run().with_custom_operations().check().assert_broken(ANOMALY);
+    run().event(0, "operations", json!({"custom": true, "blocking": ["write"]})).check().assert_kept();
+}
+
+#[test]
+fn the_requests_that_were_due_at_one_frozen_node_count() {
+    let frozen = |it: &Turn| match it.time % 20_000 {
+        time @ 14_000.. if it.client == 0 || it.client == 2 => Answer::Ok(20_000 - time),
+        _ => OK,
+    };
+    limited(95.0)
+        .with_plan("rate", 10.into())
+        .load(frozen)
+        .check()
+        .assert_broken(ANOMALY)
+        .says("reason", "were due");
+}
+
+#[test]
+fn the_requests_that_were_due_before_quick_errors_did_not_wait_for_a_success() {
+    let answer = |it: &Turn| match it.time {
+        10_000..10_400 => Answer::Fail(10_700 - it.time),
+        10_400..20_000 => FAIL,
+        _ => OK,
+    };
+    let run = Stored::with_limit(json!({"kind": "max-latency", "percentile": 99.9, "ms": 1000}));
+    run.with_plan("rate", 10.into())
+        .with_plan("op_timeout_ms", 5000.into())
+        .load(answer)
+        .check()
+        .assert_kept();
+}

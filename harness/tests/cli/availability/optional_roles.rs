@@ -192,3 +192,10 @@ fn a_partition_tests_the_promise_only_if_it_cuts_every_serving_node() {
     cut(json!(["api-1"])).check().assert_untested();
     cut(json!(["api-1", "api-2"])).check().assert_kept();
 }
+
+#[test]
+fn a_promise_that_the_user_has_asked_for_must_be_tested() {
+    let run = Stored::with_limit(json!({"kind": "serves-without", "roles": ["cache"]}));
+    let checked = run.with_plan("claims_optional_roles", true.into()).load(|_| OK).check();
+    assert_eq!((&checked.0["exit_code"], &checked.0["gaps"]), (&json!(2), &json!(["fault-without-effect"])));
+}

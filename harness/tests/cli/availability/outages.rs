@@ -12,7 +12,7 @@ fn five_seconds() -> Stored {
 
 #[test]
 fn an_outage_breaks_the_limit_whatever_the_fault() {
-    five_seconds().load(during(10_000..14_900, FAIL)).check().assert_kept();
+    five_seconds().load(during(10_000..14_700, FAIL)).check().assert_kept();
     let long = || five_seconds().load(during(10_000..16_000, FAIL));
     long().check().assert_broken(ANOMALY).says("reason", "The limit is 5 s");
     long().kill("db-1", 10_000..16_000).check().assert_broken(ANOMALY).says("explanation", "a kill of db-1");
@@ -160,7 +160,11 @@ fn only_the_errors_of_a_working_application_are_its_usual_refusals() {
     run(None, "unavailable").check().assert_broken(ANOMALY);
     run(Some("HTTP 503"), "HTTP 503").check().assert_broken(ANOMALY);
     run(Some("HTTP 409"), "HTTP 503").kill("db-1", 9000..40_000).check().assert_broken(ANOMALY);
-    run(Some("only 3 left"), "only 0 left").check().assert_kept();
+    run(Some("only 3 left"), "only 0 left").check().assert_unproven().says("reason", "mark it as contention");
+    let (conflict, unavailable) =
+        ("Request failed with status code 409", "Request failed with status code 503");
+    run(Some(conflict), unavailable).check().assert_broken(ANOMALY).says("outages", "503");
+    run(Some("400 Bad Request"), "400 Bad Request").check().assert_kept();
     run(None, "HTTP 409").check().assert_kept();
 }
 
@@ -191,4 +195,63 @@ fn a_node_that_served_only_before_the_clients_left_it_spares_no_outage() {
     let checked = run.check().assert_broken(ANOMALY);
     // A hunt repeats such a run alone.
     assert_eq!(checked.0["failures"][0]["rests_on_wait"], true);
+}
+
+#[test]
+fn one_change_does_not_cover_for_another() {
+    let run = five_seconds().with_two_changes().answered_by(|_| "api-1".to_owned());
+    let checked = run
+        .load(|it| if it.client % 2 == 1 && !it.is_read { during(10_000..20_000, FAIL)(it) } else { OK })
+        .check();
+    let checked = checked.assert_broken(ANOMALY).says("reason", "no `cas` succeeded");
+    let limit = &checked.0["checkers"]["limits"]["details"]["limits"][0];
+    assert_eq!(checked.0["outages"][0]["from"], limit["span"][0], "the summary has the same outage");
+    assert_eq!(
+        checked.0["claims"].as_array().unwrap().iter().filter(|it| it["status"] == "broken").count(),
+        1
+    );
+}
+
+#[test]
+fn the_request_that_waits_for_the_end_of_an_outage_is_part_of_it() {
+    let frozen = |it: &Turn| match it.time {
+        10_000..14_900 => FAIL,
+        14_900..15_800 => Answer::Ok(15_800 - it.time),
+        _ => OK,
+    };
+    five_seconds().load(frozen).check().assert_broken(ANOMALY);
+}
+
+#[test]
+fn a_limit_between_the_bounds_of_an_outage_is_not_shown() {
+    let backing_off = |it: &Turn| match it.time {
+        10_000..14_700 => FAIL,
+        14_700..15_500 => Answer::Idle,
+        _ => OK,
+    };
+    five_seconds().load(backing_off).check().assert_unproven();
+}
+
+#[test]
+fn refusals_do_not_hide_a_long_outage_from_the_summary() {
+    let answer = |it: &Turn| match it.time {
+        10_000..18_000 if it.time.is_multiple_of(500) => Answer::Contention,
+        10_000..18_000 => FAIL,
+        _ => OK,
+    };
+    let checked = five_seconds().load(answer).check().assert_broken(ANOMALY);
+    let outages = checked.0["outages"].as_array().unwrap();
+    assert!(outages.iter().any(|outage| outage["seconds"].as_f64() > Some(7.0)), "{outages:?}");
+}
+
+#[test]
+fn an_operation_or_a_node_that_is_not_seen_again_is_not_claimed() {
+    let sold_out = |it: &Turn| if it.time > 11_000 && !it.is_read { Answer::Contention } else { OK };
+    let moved = |it: &Turn| format!("api-{}", if it.time > 12_000 { 1 } else { it.client % 2 + 1 });
+    let run = Stored::with_limit(json!({"kind": "max-latency", "percentile": 99.0, "ms": 50}));
+    let run = run.changing_by(|it| if it.time < LOAD_END { "cas" } else { "write" });
+    let checked =
+        run.with_custom_operations().answered_by(moved).load(sold_out).kill("db-1", 10_000..12_000).check();
+    let claims = checked.0["claims"].as_array().unwrap().iter().filter(|it| it["status"] == "not-claimed");
+    assert_eq!(Vec::from_iter(claims.map(|it| &it["claim"])), ["recovery of `cas`", "recovery of api-2"]);
 }

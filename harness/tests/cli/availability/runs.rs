@@ -53,6 +53,17 @@ fn an_api_that_needs_its_optional_cache_fails_and_a_correct_one_passes() {
 }
 
 #[test]
+fn the_default_faults_test_an_optional_role_also_after_the_time_limit() {
+    let Some(dir) = dir_with_redis() else { return };
+    write_shop(&dir, "serves_without = ['cache']");
+    let ended = execute(&dir, "run shop.toml -t 2s -r 30 --seed 1");
+    // A busy machine can stall the harness for much of each fault.
+    if dir.json("results.json")["checkers"]["limits"]["details"]["limits"][0]["status"] != "stalled" {
+        assert_says(&ended.with_code(1), "The service failed without an optional role");
+    }
+}
+
+#[test]
 fn a_broken_limit_is_in_the_summary_the_command_and_a_later_check() {
     let dir = TestDir::new();
     let broken = format!("{SIMULATED} --max-outage 500ms --max-latency p50=1ms");

@@ -77,7 +77,12 @@ impl Stored {
 
     /// Odd clients send `cas` in place of `write`.
     pub fn with_two_changes(self) -> Self {
-        Stored { change: |turn| if turn.client % 2 == 1 { "cas" } else { "write" }, ..self }
+        self.changing_by(|turn| if turn.client % 2 == 1 { "cas" } else { "write" })
+    }
+
+    /// Sends `write` or `cas` as the change of each turn.
+    pub fn changing_by(self, change: fn(&Turn) -> &'static str) -> Self {
+        Stored { change, ..self }
     }
 
     /// Makes `write` an operation that the user has defined.
@@ -218,7 +223,7 @@ impl Checked {
 
     #[track_caller]
     pub fn assert_untested(self) -> Self {
-        self.assert(0, "untested")
+        self.assert(0, "untested").says("explanation", "Not claimed")
     }
 
     #[track_caller]

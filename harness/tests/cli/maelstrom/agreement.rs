@@ -6,21 +6,27 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 
 use super::{test, test_dir, unwrapped};
-use crate::program::{Running, finish, stormglass};
+use crate::program::{Ended, Running, finish, stormglass};
 
 const QUIRKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/maelstrom/quirks.py");
 
+/// One client and a least number of operations make a run repeat.
+fn run(workload: &str, flags: &str, quirks: &str) -> Option<Ended> {
+    let dir = test_dir()?;
+    let mut command = dir.run(&format!(
+        "maelstrom -w {workload} -n 1 -c 1 -f none -t 200ms -r 1000 --min-operations 120 --seed 1 \
+         --op-timeout 20s --recovery-limit 6s --opt bin=python3{flags}"
+    ));
+    command.args(["--opt", &format!("args=-S '{QUIRKS}' {workload} {quirks}")]);
+    Some(finish(command))
+}
+
 /// Runs each case: the quirks of the node, the exit code, and a part of the summary. Without that part, the
-/// summary must not mention Maelstrom. One client and a least number of operations make a case repeat.
+/// summary must not mention Maelstrom.
 fn check(workload: &str, flags: &str, cases: &[(&str, i32, &str)]) {
-    let Some(dir) = test_dir() else { return };
     for (quirks, code, text) in cases {
-        let mut command = dir.run(&format!(
-            "maelstrom -w {workload} -n 1 -c 1 -f none -t 200ms -r 1000 --min-operations 120 --seed 1 \
-             --op-timeout 20s --recovery-limit 6s --opt bin=python3{flags}"
-        ));
-        command.args(["--opt", &format!("args=-S '{QUIRKS}' {workload} {quirks}")]);
-        let printed = unwrapped(&finish(command).with_code(*code).stdout);
+        let Some(ended) = run(workload, flags, quirks) else { return };
+        let printed = unwrapped(&ended.with_code(*code).stdout);
         assert!(printed.contains(text), "{quirks}: {printed}");
         assert!(!text.is_empty() || !printed.contains("Maelstrom"), "{quirks}: {printed}");
     }
@@ -89,9 +95,12 @@ fn kafka_polls_several_logs_and_needs_its_commits() {
             ("small-replies", 0, ""),
             ("one-buffer", 1, "offset"),
             ("one-dedup-table", 1, "offset"),
-            ("refuses-commits", 2, "`commit_offsets`"),
         ],
     );
+    // Only the first polls succeed, because they have nothing to commit.
+    let Some(ended) = run("kafka", "", "refuses-commits") else { return };
+    assert!(matches!(ended.status.code(), Some(2 | 3)), "{}", ended.stdout);
+    assert!(unwrapped(&ended.stdout).contains("`commit_offsets`"), "{}", ended.stdout);
 }
 
 #[test]

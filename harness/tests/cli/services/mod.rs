@@ -1,6 +1,7 @@
 //! Services with several parts, and what tests of their libraries need.
 
 pub mod calls;
+mod claims;
 mod connections;
 mod driven;
 pub mod jobs;

@@ -60,6 +60,9 @@ def take_jobs(redis, name, flaws, is_standby):
         job = held or redis.say(f"BLMOVE todo held:{name} LEFT RIGHT 0.2")
         if not job:
             continue
+        if "strands" in flaws and job == "9" and redis.say("SET has-stranded 1 NX"):
+            redis.say(f"LMOVE held:{name} stranded LEFT RIGHT")
+            continue
         end = "done" if "drops" in flaws and job == "9" else attempt(redis, job, flaws)
         if end == "failed" or "loops" in flaws and job == "3":
             time.sleep(0.05)
@@ -79,6 +82,9 @@ def work(address, name, flaws):
         serve_reports(Link(address), flaws)
     if "slow-start" in flaws:
         time.sleep(4)
+    if "strands" in flaws:
+        with contextlib.suppress(OSError):
+            Link(address).say("LMOVE stranded todo LEFT RIGHT")
     is_standby = False
     while True:
         with contextlib.suppress(OSError):

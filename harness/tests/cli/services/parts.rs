@@ -84,6 +84,14 @@ fn standby_passes_its_test() {
 }
 
 #[test]
+fn job_that_only_the_test_of_a_standby_frees_is_stuck() {
+    let Some(dir) = project() else { return };
+    let ended = run_with(&dir, "standby+strands", &format!("{BROKER_KILL} --recovery-limit 6s")).with_code(1);
+    assert_says(&ended, "only after the run had stopped worker-1 for a test");
+    assert_eq!(dir.json("results.json")["failures"][0]["fingerprint"], "stuck-job: jobs");
+}
+
+#[test]
 fn worker_that_is_spared_is_not_stopped_for_a_test() {
     let Some(dir) = project() else { return };
     run_with(&dir, "standby", &format!("{BROKER_KILL} --recovery-limit 10s --spare worker-1")).with_code(0);

@@ -119,7 +119,7 @@ pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
                 CrashCause::Mistake(mistake) => {
                     format!("At {}, the program on {node} {mistake}", moment(*time))
                 }
-                _ => format!("The server on {node} crashed unexpectedly at {} ({status})", moment(*time)),
+                _ => format!("{} crashed unexpectedly at {} ({status})", crash.who(), moment(*time)),
             }
         }));
     }
@@ -209,7 +209,7 @@ pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
     let general = still_unavailable(record);
     match record.log.first() {
         Some(part) => parts::name_stuck(record, &part, general),
-        None => general,
+        None => parts::name_unrecovered(record, general),
     }
 }
 
@@ -307,13 +307,17 @@ fn unknown(record: &Record<'_>) -> Explanation {
             CrashCause::Mistake(ProtocolMistake { what, text, remedy }) => {
                 (format!("No verdict: {node} {what}"), format!("The program on {node} {text}"), Some(remedy))
             }
+            _ if crash.is_of_client() => {
+                let remedy = "Correct the library or the client; nodes/*/client.log has the whole error";
+                (format!("No verdict: {node} crashed"), text.to_owned(), Some(remedy.to_owned()))
+            }
             _ => (format!("No verdict: the server on {node} crashed"), text.to_owned(), None),
         };
         let log =
             LogStep { nodes: vec![node.clone()], part: format!(" before {}", moment(time)), then: None };
         let explanation = Explanation {
             fault_sentence: faults.sentence(record, Some(time)),
-            node: Some(node),
+            node: Some(node).filter(|_| !crash.is_of_client()),
             time: Some(time),
             faults: faults.listed(record),
             log_tail: tail(&crash.log_tail.lines().collect::<Vec<_>>()),

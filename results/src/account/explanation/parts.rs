@@ -4,6 +4,8 @@ use super::Explanation;
 use super::faults::Faults;
 use super::record::Record;
 use crate::account::log_step::LogStep;
+use crate::judgement::rules::recovery::Unrecovered;
+use crate::judgement::rules::recovery::unseen::last_healing;
 use crate::record::nemesis::events::FromValue;
 use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
 use crate::text::words::{clean, distinct, list, moment, sentence};
@@ -35,6 +37,43 @@ pub(super) fn name_stuck(record: &Record<'_>, event: &StuckPartEvent, general: E
             explanation.advise(&format!(
                 "Look at the errors, and check how the library reconnects. {MORE_TIME}. If the application must \
                  replace the object, do not declare `reconnects`."
+            ));
+        }
+    }
+    explanation
+}
+
+/// Puts an operation, an address or a call into such an explanation, if the clients were served otherwise.
+pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Explanation {
+    let Some(unrecovered) = Unrecovered::of(record.log) else { return general };
+    let since = match &unrecovered {
+        Unrecovered::Part(_) => last_healing(record.log),
+        Unrecovered::Call(call) => call.span.0,
+    };
+    let faults = Faults::latest(record, since);
+    let recovery = &record.results.recovery;
+    let waited = recovery.seconds.map(|it| format!("after a wait of {it:.1} s, ")).unwrap_or_default();
+    let mut explanation = Explanation {
+        sentence: sentence(&record.shown(&format!("{waited}{}", recovery.reason))),
+        extent: None,
+        time: Some(since),
+        fault_sentence: faults.sentence(record, Some(since)),
+        faults: faults.listed(record),
+        ..general
+    };
+    match unrecovered {
+        Unrecovered::Part(part) => {
+            explanation.title = clean(
+                &record.shown(&format!("The system did not recover: {} keep failing", part.name())),
+                300,
+            );
+            explanation.node = part.address.map(|node| record.shown(&node));
+        }
+        Unrecovered::Call(_) => {
+            let after = faults.phrase_after(record).map(|phrase| format!(" {phrase}")).unwrap_or_default();
+            explanation.title = clean(&format!("A call of the client library never returned{after}"), 300);
+            explanation.advise(&format!(
+                "Check that the library ends the calls that are under way when it loses a connection. {MORE_TIME}."
             ));
         }
     }

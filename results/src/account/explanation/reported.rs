@@ -130,6 +130,7 @@ pub(super) fn statement(failure: &Failure) -> String {
         FailureKind::BrokenInvariant => format!("the servers gave {subject} two values"),
         FailureKind::Assertion => format!("the assertion{}", which_assertion(failure, " failed")),
         FailureKind::NoRestart => format!("the server on {nodes} could not restart"),
+        FailureKind::ServerCrash if failure.nodes.is_empty() => "the client program crashed".to_owned(),
         FailureKind::ServerCrash => format!("the server on {nodes} crashed"),
         FailureKind::FailedStart => "a server did not start".to_owned(),
         FailureKind::CorruptAnswer => "an answer did not fit its request".to_owned(),

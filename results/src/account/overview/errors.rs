@@ -4,9 +4,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::internal::cold;
+use model::error_code::code_in;
 use serde::Serialize;
 
-use crate::judgement::answers::{Problem, is_from_server};
+use crate::judgement::service::Request;
+use crate::judgement::service::wording::is_from_server;
 use crate::record::addresses::Addresses;
 use crate::text::shorten;
 
@@ -34,13 +36,14 @@ impl ErrorCount {
 /// Returns the most frequent causes. A server's own errors come first, because they explain the timeouts
 /// and lost connections around them.
 pub(super) fn count<'a, 'h: 'a>(
-    problems: impl IntoIterator<Item = &'a Problem<'h>>,
+    requests: impl IntoIterator<Item = &'a Request<'h>>,
     addresses: &Addresses,
 ) -> Vec<ErrorCount> {
-    let mut groups: BTreeMap<Vec<&str>, ErrorCount> = BTreeMap::new();
-    for problem in problems {
-        let Some(error) = problem.error.as_deref().map(cause) else { continue };
-        let key = stable_words(error, problem.request.node.map(|node| node.as_str()));
+    let failures = Vec::from_iter(requests.into_iter().filter_map(|it| Some((it, it.error()?))));
+    let mut groups: BTreeMap<(Option<&str>, Vec<&str>), ErrorCount> = BTreeMap::new();
+    for (request, error) in &failures {
+        let error = cause(error);
+        let key = (request.code().or_else(|| code_in(error)), stable_words(error, request.node()));
         if groups.len() >= MAX_GROUPS && !groups.contains_key(&key) {
             continue;
         }
@@ -49,8 +52,8 @@ pub(super) fn count<'a, 'h: 'a>(
             ..ErrorCount::default()
         });
         group.count += 1;
-        if group.operations.len() < MAX_LISTED && !group.operations.contains(problem.request.f.as_str()) {
-            group.operations.insert(problem.request.f.to_string());
+        if group.operations.len() < MAX_LISTED && !group.operations.contains(request.f.as_str()) {
+            group.operations.insert(request.f.to_string());
         }
     }
     let mut groups: Vec<ErrorCount> = groups.into_values().collect();
@@ -67,7 +70,7 @@ fn cause(error: &str) -> &str {
     error[..end.unwrap_or(error.len())].trim_end_matches(['.', ' '])
 }
 
-/// Drops slots, revisions and keys, which differ between requests. Keeps codes, nodes and addresses.
+/// Drops slots, revisions and keys, which differ between requests. Keeps nodes and addresses.
 fn stable_words<'e>(error: &'e str, node: Option<&str>) -> Vec<&'e str> {
     let is_stable = |word: &str| {
         let is_address = word.trim_end_matches(':').contains(':') && !word.starts_with('\'');

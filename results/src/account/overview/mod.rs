@@ -21,7 +21,7 @@ use serde::Serialize;
 use crate::account::cause::{Cause, Violation};
 use crate::account::explanation::Explanation;
 use crate::account::{log_errors, room};
-use crate::judgement::answers::{Answers, Problem};
+use crate::judgement::claims::{self, Claim};
 use crate::judgement::disturbances::Disturbances;
 use crate::judgement::exits::{self, judged_log};
 use crate::judgement::failure::Failure;
@@ -31,7 +31,10 @@ use crate::judgement::kind::FailureKind;
 use crate::judgement::low_service::LowService;
 use crate::judgement::observation::Observation;
 use crate::judgement::outside_events::OutsideEvent;
+use crate::judgement::rules::recovery;
 use crate::judgement::rules::timeouts::Timeouts;
+use crate::judgement::service::wording::is_refused_connection;
+use crate::judgement::service::{Request, ServiceRecord};
 pub use crate::record::addresses::Addresses;
 use crate::record::check_results::{MAIN_ERROR, SERVICE};
 use crate::record::deployment::{Deployment, deployment_of};
@@ -44,7 +47,7 @@ use crate::record::nemesis::{Attempt, NemesisLog, Outcome};
 use crate::record::run_results::RunResults;
 use crate::record::server_events::Observed;
 use crate::record::store::timestamp;
-use crate::record::stored_plan::{StoredPlan, TimeoutScope};
+use crate::record::stored_plan::TimeoutScope;
 use crate::text::words::{clean, moment};
 pub(crate) use errors::ErrorCount;
 pub(crate) use events::Event;
@@ -59,6 +62,8 @@ const MAX_WARNINGS: usize = 100;
 pub struct Overview {
     #[serde(flatten)]
     pub(crate) judgement: Judgement,
+    /// Empty for the history of another tool.
+    pub(crate) claims: Vec<Claim>,
     pub(crate) explanation: Explanation,
     /// What was checked, and under which conditions.
     pub(crate) promise: Option<String>,
@@ -122,16 +127,17 @@ impl Overview {
             return Overview { judgement, explanation, promise, warnings, ..Overview::default() };
         }
         let clock = WallClock::of(&log);
-        let answers = Answers::of(history, &log);
+        let service = ServiceRecord::of(history, &log, &plan);
         let disturbances = Disturbances::of(history, &log, &plan);
         let outside = OutsideEvent::all(history, &log, &plan);
         warnings.extend(events::still_down(&Observed::all(&log, &plan), &addresses));
-        warnings.extend(timeouts(&answers, &log, &plan, &disturbances, &outside));
+        warnings.extend(timeouts(&service, &disturbances, &outside));
+        warnings.extend(recovery::calls::warning(&log));
         let exits = exits::all(history, &log, &plan);
         warnings.extend(unexplained::connection_panics(&exits));
         let mut observations: Vec<Observation> = exits.iter().map(exits::Exit::observation).collect();
         observations.extend(results.checkers.0.iter().flat_map(|(_, result)| Observation::attached(result)));
-        let mut outages = outages::find(&answers, &naming_clients(&log, results, history), &addresses, clock);
+        let mut outages = outages::find(&service, &naming_clients(&log, results, history), &addresses, clock);
         for outage in &mut outages {
             outage.judge(&disturbances, &outside, results);
             outage.name_events(&outside, &addresses);
@@ -149,6 +155,10 @@ impl Overview {
                 .notes
                 .push("The partitions cut off only clients, and never separated the servers.".to_owned());
         }
+        let claims = claims::all(results, history, &log, &plan);
+        if results.exit_code == exit_code::VALID {
+            explanation.notes.extend(claims::not_claimed(&claims));
+        }
         let deployment = deployment_of(&log);
         // The servers that Stormglass configures have timeouts that fit its faults.
         if deployment.is_some() && results.exit_code == exit_code::VALID {
@@ -156,6 +166,7 @@ impl Overview {
         }
         Overview {
             judgement,
+            claims,
             explanation,
             promise,
             clock,
@@ -166,7 +177,7 @@ impl Overview {
             outages_omitted,
             observations,
             unexplained,
-            errors: errors::count(&answers.problems, &addresses),
+            errors: errors::count(service.failures(), &addresses),
             warnings,
             faults: installed.map(Fault::of).collect(),
             is_run: true,
@@ -264,7 +275,8 @@ pub fn clarify(results: &mut RunResults, history: &History, log: &NemesisLog) {
     if matches!(results.exit_code, exit_code::UNKNOWN | exit_code::NOT_RECOVERED)
         && log.attempts.is_empty()
         && !log.phases.is_empty()
-        && let Some(first) = errors::count(&Answers::of(history, log).problems, &addresses).first()
+        && let Some(first) =
+            errors::count(ServiceRecord::of(history, log, &results.plan()).failures(), &addresses).first()
         && !results.reason.contains(&first.error)
     {
         results.reason += &format!(" Operations failed with: {}.", first.error);
@@ -301,19 +313,20 @@ fn warnings(results: &RunResults, log: &NemesisLog, addresses: &Addresses) -> Ve
 
 /// Warns of timeouts without a fault, unless they fail the run.
 fn timeouts(
-    answers: &Answers<'_>,
-    log: &NemesisLog,
-    plan: &StoredPlan,
+    service: &ServiceRecord<'_>,
     disturbances: &Disturbances,
     outside: &[OutsideEvent],
 ) -> Option<String> {
+    let ServiceRecord { log, plan, .. } = *service;
     if plan.fail_on_timeout.is_some() {
         return None;
     }
     // A longer timeout helps with neither. Built-in clients repeat a refused connection until their time is up.
-    let is_explained =
-        |it: &Problem<'_>| it.is_refused() || outside.iter().any(|event| event.overlaps(it.from, it.to));
-    let problems = answers.problems.iter().filter(|problem| !is_explained(problem));
+    let is_explained = |it: &Request<'_>| {
+        it.error().is_some_and(|error| is_refused_connection(&error))
+            || outside.iter().any(|event| event.overlaps(it.from, it.to))
+    };
+    let problems = service.failures().filter(|request| !is_explained(request));
     let Timeouts { sentence, .. } =
         Timeouts::among(problems, log, plan, disturbances, TimeoutScope::WithoutFault)?;
     // `maelstrom test` has neither flag.

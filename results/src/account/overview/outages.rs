@@ -1,21 +1,20 @@
-//! Finds the intervals in which clients sent some kind of request and none of them was served.
+//! Chooses the outages of the record of service that a reader should see, and describes them.
 //!
-//! The search runs once per [`Scope`], from the whole system down to one operation name. A narrower
-//! outage is listed only if the wider ones do not explain its failures. Time without requests is never
-//! an outage, so a low rate causes none.
+//! The parts go from the whole system down to one operation name. A narrower outage is listed only if the wider ones
+//! do not explain its failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::Name;
 use serde::Serialize;
 
 use super::errors::{self, ErrorCount};
 use super::{WallClock, events};
-use crate::judgement::answers::{Answers, DELAYED, Problem, Request, Success};
 use crate::judgement::disturbances::Disturbances;
 use crate::judgement::observation::{Excuse, ExcuseRule};
 use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::outages;
+use crate::judgement::service::outages::Outage as Found;
+use crate::judgement::service::{DELAYED, Kind, Part, Request, ServiceRecord, success_times};
 use crate::record::addresses::Addresses;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::active::active_faults;
@@ -29,9 +28,7 @@ const THRESHOLDS: [(usize, u64); 3] = [(3, 100 * MS), (2, 500 * MS), (1, DELAYED
 const MIN_OF_ONE_NAME: usize = 5;
 /// Clients notice the start and the end of an outage at slightly different times.
 const MARGIN: u64 = 500 * MS;
-/// Clients have moved elsewhere if they send nothing in a scope for this long while
-/// [`SERVED_ELSEWHERE`] other operations succeed. Nothing is known about that time.
-const UNOBSERVED: u64 = 2000 * MS;
+/// Clients have moved to other nodes if so many of their operations succeed there.
 const SERVED_ELSEWHERE: usize = 50;
 /// Bounds the number of passes over the history.
 const MAX_NODES_OR_NAMES: usize = 100;
@@ -110,160 +107,129 @@ impl Outage {
     }
 }
 
-/// A set of requests. `None` matches any.
-#[derive(Clone, Copy, Default)]
-struct Scope<'h> {
-    node: Option<&'h str>,
-    is_write: Option<bool>,
-    f: Option<&'h str>,
+/// Returns the parts that may have outages, the widest first.
+fn parts<'h>(record: &ServiceRecord<'h>) -> Vec<Part<'h>> {
+    let problems = || record.requests().iter().filter(|it| !it.is_served() || it.latency() >= DELAYED);
+    if problems().next().is_none() {
+        return Vec::new();
+    }
+    let nodes: BTreeSet<_> = problems().filter_map(Request::node).collect();
+    let names: BTreeSet<_> = problems().map(|it| it.f.as_str()).collect();
+    let nodes = [None].into_iter().chain(nodes.into_iter().take(MAX_NODES_OR_NAMES).map(Some));
+    let by_node =
+        nodes.flat_map(|node| [Kind::Any, Kind::Change, Kind::Read].map(|kind| Part { node, kind, f: None }));
+    let by_name = names.into_iter().take(MAX_NODES_OR_NAMES).map(|f| Part { f: Some(f), ..Part::default() });
+    by_node.chain(by_name).collect()
 }
 
-impl<'h> Scope<'h> {
-    /// Returns the scopes that may have outages, the widest first.
-    fn all(answers: &Answers<'h>) -> Vec<Self> {
-        let requests = || answers.problems.iter().map(|problem| problem.request);
-        let nodes: BTreeSet<_> = requests().filter_map(|it| it.node.map(Name::as_str)).collect();
-        let names: BTreeSet<_> = requests().map(|it| it.f.as_str()).filter(|f| *f != "release").collect();
-        let nodes = [None].into_iter().chain(nodes.into_iter().take(MAX_NODES_OR_NAMES).map(Some));
-        let by_node = nodes.flat_map(|node| {
-            [None, Some(true), Some(false)].map(|is_write| Scope { node, is_write, f: None })
-        });
-        let by_name =
-            names.into_iter().take(MAX_NODES_OR_NAMES).map(|f| Scope { f: Some(f), ..Scope::default() });
-        by_node.chain(by_name).collect()
-    }
-
-    fn contains(&self, request: &Request<'_>) -> bool {
-        self.is_write.is_none_or(|is_write| is_write == request.is_write)
-            && self.node.is_none_or(|node| request.node.is_some_and(|other| other.as_str() == node))
-            && self.f.is_none_or(|f| request.f.as_str() == f)
-    }
+/// Returns whether these requests of an outage are enough to list it.
+fn is_enough(part: Part<'_>, found: &Found<'_>, requests: &[&Request<'_>]) -> bool {
+    let from = requests.iter().map(|it| it.from).min().unwrap_or(u64::MAX).max(found.from);
+    let to = requests.iter().map(|it| it.to).max().unwrap_or(0).min(found.to);
+    let reaches =
+        |(count, length): &(usize, u64)| requests.len() >= *count && to.saturating_sub(from) >= *length;
+    THRESHOLDS.iter().any(reaches) && (part.f.is_none() || requests.len() >= MIN_OF_ONE_NAME)
 }
 
-/// Consecutive problems in a scope, with the successes in that scope that surround them.
-struct Streak<'a, 'h> {
-    scope: Scope<'h>,
-    problems: &'a [&'a Problem<'h>],
-    before: Option<&'a Success<'h>>,
-    after: Option<&'a Success<'h>>,
+/// Returns whether a narrower part describes the outage better. When all clients wait for one dead shard, nothing
+/// succeeds, but the other shards are available.
+fn is_too_wide(part: Part<'_>, found: &Found<'_>) -> bool {
+    let has_nodes = found.requests[0].node().is_some();
+    let is_of_some_nodes = is_uniform(found, Request::node) || spares_neighbors(found, Request::node);
+    let is_one_name = is_uniform(found, |it| it.f) && spares_neighbors(found, |it| it.f);
+    part.f.is_none()
+        && (part.node.is_none() && has_nodes && is_of_some_nodes
+            || part.kind == Kind::Any && is_of_one_kind(found)
+            || is_one_name && found.requests.iter().all(|it| it.latency() < MARGIN))
 }
 
-impl<'h> Streak<'_, 'h> {
-    /// Returns the interval of these problems if they are enough for an outage.
-    fn interval(&self, problems: &[&Problem<'_>]) -> Option<(u64, u64)> {
-        let from = problems.iter().map(|it| it.from).min()?.max(self.before.map_or(0, |it| it.time));
-        let to = problems.iter().map(|it| it.to).max()?.min(self.after.map_or(u64::MAX, |it| it.time));
-        let is_enough =
-            THRESHOLDS.iter().any(|(count, length)| problems.len() >= *count && to - from >= *length);
-        (is_enough && (self.scope.f.is_none() || problems.len() >= MIN_OF_ONE_NAME)).then_some((from, to))
-    }
-
-    /// Returns whether a narrower scope describes the problems better. When all clients wait for one dead
-    /// shard, nothing succeeds, but the other shards are available.
-    fn is_too_wide(&self) -> bool {
-        let Scope { node, is_write, f } = self.scope;
-        let node_of = |request: &Request<'h>| request.node.map(Name::as_str);
-        let has_nodes = self.problems[0].request.node.is_some();
-        let is_one_name = self.is_uniform(|it| it.f) && self.spares_neighbors(|it| it.f);
-        f.is_none()
-            && (node.is_none() && has_nodes && (self.is_uniform(node_of) || self.spares_neighbors(node_of))
-                || is_write.is_none() && !self.has_reads_and_writes()
-                || is_one_name && self.problems.iter().all(|it| it.to - it.from < MARGIN))
-    }
-
-    /// One failed read at the start does not show that reads were unavailable a minute later.
-    fn has_reads_and_writes(&self) -> bool {
-        let length = |is_write: bool| {
-            let problems = || self.problems.iter().filter(|it| it.request.is_write == is_write);
-            Some(problems().map(|it| it.to).max()? - problems().map(|it| it.from).min()?)
-        };
-        length(true).zip(length(false)).is_some_and(|(a, b)| a.max(b) / 4 <= a.min(b).max(DELAYED))
-    }
-
-    fn is_uniform<T: PartialEq>(&self, property: impl Fn(&Request<'h>) -> T) -> bool {
-        self.problems.windows(2).all(|pair| property(&pair[0].request) == property(&pair[1].request))
-    }
-
-    /// Returns whether no problem shares the property with the surrounding successes.
-    fn spares_neighbors<T: PartialEq>(&self, property: impl Fn(&Request<'h>) -> T) -> bool {
-        let neighbors: Vec<T> =
-            self.before.iter().chain(&self.after).map(|it| property(&it.request)).collect();
-        !neighbors.is_empty() && self.problems.iter().all(|it| !neighbors.contains(&property(&it.request)))
+/// One failed read at the start does not show that reads were unavailable a minute later.
+fn is_of_one_kind(found: &Found<'_>) -> bool {
+    let length = |kind: Kind| {
+        let requests = || found.requests.iter().filter(|it| it.kind == Some(kind));
+        Some(requests().map(|it| it.to).max()? - requests().map(|it| it.from).min()?)
+    };
+    match (length(Kind::Change), length(Kind::Read)) {
+        (Some(a), Some(b)) => a.max(b) / 4 > a.min(b).max(DELAYED),
+        // The operations of locks and elections have no kinds.
+        (a, b) => a.is_some() || b.is_some(),
     }
 }
 
-fn served_between(answers: &Answers<'_>, from: u64, to: u64) -> usize {
-    let all = &answers.successes;
-    all.partition_point(|it| it.time < to).saturating_sub(all.partition_point(|it| it.time <= from))
+fn is_uniform<'h, T: PartialEq>(found: &Found<'h>, property: impl Fn(&Request<'h>) -> T) -> bool {
+    found.requests.windows(2).all(|pair| property(pair[0]) == property(pair[1]))
 }
 
-/// Returns all outages, in no particular order.
-pub(super) fn find(
-    answers: &Answers<'_>,
+/// Returns whether none of its requests shares the property with the surrounding successes.
+fn spares_neighbors<'h, T: PartialEq>(found: &Found<'h>, property: impl Fn(&Request<'h>) -> T) -> bool {
+    let neighbors: Vec<T> = found.before.into_iter().chain(found.after).map(&property).collect();
+    !neighbors.is_empty() && found.requests.iter().all(|it| !neighbors.contains(&property(it)))
+}
+
+/// Returns the outages to list, in no particular order. `log` has the faults as the reader knows them.
+pub(super) fn find<'h>(
+    record: &'h ServiceRecord<'h>,
     log: &NemesisLog,
     addresses: &Addresses,
     clock: WallClock,
 ) -> Vec<Outage> {
+    let successes = success_times(&record.of_part(Part::default()));
     let mut outages = Vec::new();
-    // For each finished scope, the end of each outage by its start.
-    let mut listed: Vec<(Scope<'_>, BTreeMap<u64, u64>)> = Vec::new();
-    for scope in Scope::all(answers) {
-        let problems: Vec<_> = answers.problems.iter().filter(|it| scope.contains(&it.request)).collect();
-        let successes: Vec<_> = answers.successes.iter().filter(|it| scope.contains(&it.request)).collect();
-        let times: Vec<u64> = successes.iter().map(|it| it.time).collect();
-        let next_success = |problem: &Problem<'_>| times.partition_point(|time| *time <= problem.middle());
-        let is_explained = |problem: &Problem<'_>| {
-            listed.iter().filter(|(wider, _)| wider.contains(&problem.request)).any(|(_, intervals)| {
-                let latest = intervals.range(..=problem.to.saturating_add(MARGIN)).next_back();
-                latest.is_some_and(|(_, to)| problem.from <= to.saturating_add(MARGIN))
+    // For each finished part, the end of each outage by its start.
+    let mut listed: Vec<(Part<'_>, BTreeMap<u64, u64>)> = Vec::new();
+    for part in parts(record) {
+        let is_explained = |request: &Request<'_>| {
+            listed.iter().filter(|(wider, _)| wider.contains(request)).any(|(_, intervals)| {
+                let latest = intervals.range(..=request.to.saturating_add(MARGIN)).next_back();
+                latest.is_some_and(|(_, to)| request.from <= to.saturating_add(MARGIN))
             })
         };
         let mut intervals = BTreeMap::new();
-        for problems in
-            problems.chunk_by(|a, b| next_success(a) == next_success(b) && is_observed(answers, a.to, b.from))
-        {
-            let next = next_success(problems[0]);
-            let (before, after) = (successes[..next].last().copied(), successes.get(next).copied());
-            let streak = Streak { scope, problems, before, after };
-            let Some(interval) = streak.interval(problems).filter(|_| !streak.is_too_wide()) else {
+        let all = record.outages(part);
+        for (position, found) in all.iter().enumerate() {
+            if !is_enough(part, found, &found.requests) || is_too_wide(part, found) {
                 continue;
-            };
-            let unexplained: Vec<_> = problems.iter().copied().filter(|it| !is_explained(it)).collect();
-            if streak.interval(&unexplained).is_some() {
-                intervals.insert(interval.0, interval.1);
-                outages.push(describe(&streak, interval, answers, log, addresses, clock));
+            }
+            let unexplained = Vec::from_iter(found.requests.iter().copied().filter(|it| !is_explained(it)));
+            // Refusals can divide one long outage of the changes into many short ones of the whole service.
+            let wider = listed.iter().flat_map(|(_, intervals)| intervals.range(..=found.to));
+            let overlapping = wider.filter(|(_, to)| **to >= found.from).map(|(from, to)| to - from);
+            let outlasts = |longest: u64| found.to - found.from > longest + DELAYED;
+            let is_longest = part.node.is_none() && overlapping.max().is_some_and(outlasts);
+            if is_longest || is_enough(part, found, &unexplained) {
+                intervals.insert(found.from, found.to);
+                let mut outage = describe(part, found, &successes, log, addresses, clock);
+                outage.ongoing &= position + 1 == all.len();
+                outages.push(outage);
             }
         }
-        listed.push((scope, intervals));
+        listed.push((part, intervals));
     }
     outages
 }
 
-fn is_observed(answers: &Answers<'_>, from: u64, to: u64) -> bool {
-    to.saturating_sub(from) < UNOBSERVED || served_between(answers, from, to) < SERVED_ELSEWHERE
-}
-
 fn describe(
-    streak: &Streak<'_, '_>,
-    (from, last_problem): (u64, u64),
-    answers: &Answers<'_>,
+    part: Part<'_>,
+    found: &Found<'_>,
+    successes: &[u64],
     log: &NemesisLog,
     addresses: &Addresses,
     clock: WallClock,
 ) -> Outage {
-    let Streak { scope, problems, after, .. } = streak;
-    // The next success marks the end only if clients kept trying.
-    let to = after.map(|it| it.time).filter(|time| time - last_problem <= DELAYED).unwrap_or(last_problem);
-    let failed = problems.iter().filter(|problem| problem.error.is_some()).count();
-    let operations = match scope.is_write.filter(|_| answers.has_reads) {
-        Some(true) => "writes",
-        Some(false) => "reads",
-        None => scope.f.unwrap_or("all"),
+    let Found { from, until: to, ref requests, after, .. } = *found;
+    let served_between = |from: u64, to: u64| {
+        successes.partition_point(|it| *it < to).saturating_sub(successes.partition_point(|it| *it <= from))
     };
-    let served = served_between(answers, from, to);
-    let served_later = served_between(answers, to, u64::MAX);
+    let failed = requests.iter().filter(|request| !request.is_served()).count();
+    let operations = match part.kind {
+        Kind::Change => "writes",
+        Kind::Read => "reads",
+        Kind::Any => part.f.unwrap_or("all"),
+    };
+    let served = served_between(from, to);
+    let served_later = served_between(to, u64::MAX);
     // After a failover, the old primary serves nothing again, but the outage is over.
-    let has_moved = scope.node.is_some() && (served_later >= SERVED_ELSEWHERE || served_later > served);
+    let has_moved = part.node.is_some() && (served_later >= SERVED_ELSEWHERE || served_later > served);
     Outage {
         from,
         to,
@@ -272,11 +238,11 @@ fn describe(
         seconds: ((to - from) / MS) as f64 / 1e3,
         ongoing: after.is_none() && !has_moved,
         operations: operations.to_owned(),
-        server: scope.node.map(|node| addresses.replace(node)),
+        server: part.node.map(|node| addresses.replace(node)),
         failed,
-        delayed: problems.len() - failed,
+        delayed: requests.iter().filter(|it| it.is_served() && it.latency() >= DELAYED).count(),
         served,
-        errors: errors::count(problems.iter().copied(), addresses),
+        errors: errors::count(requests.iter().copied(), addresses),
         faults: active_faults(log, from, to, MARGIN).iter().map(|label| addresses.replace(label)).collect(),
         server_events: Vec::new(),
         excuse: None,

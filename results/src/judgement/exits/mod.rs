@@ -11,6 +11,7 @@ use super::rules::fault_exit::explaining_fault;
 use super::rules::lost_dependency::Dependencies;
 use super::rules::restart_policy::{self, Ending};
 use crate::record::crash_cause::CrashCause;
+use crate::record::nemesis::events::BrokenRuleEvent;
 use crate::record::nemesis::{Crash, NemesisLog};
 use crate::record::server_reports::last_words::LastWords;
 use crate::record::stored_plan::StoredPlan;
@@ -51,7 +52,8 @@ pub(crate) fn all<'a>(history: &History, log: &'a NemesisLog, plan: &StoredPlan)
     let mut earlier_tails: BTreeMap<&str, &str> = BTreeMap::new();
     let mut exits = Vec::new();
     for crash in &log.crashes {
-        let earlier = earlier_tails.insert(&crash.node, &crash.log_tail);
+        // Each process of a client program has a log of its own.
+        let earlier = earlier_tails.insert(&crash.node, &crash.log_tail).filter(|_| !crash.is_of_client());
         let new_lines = earlier.map_or(&*crash.log_tail, |earlier| added(earlier, &crash.log_tail));
         exits.push(read(history, crash, new_lines));
     }
@@ -62,8 +64,14 @@ pub(crate) fn all<'a>(history: &History, log: &'a NemesisLog, plan: &StoredPlan)
     {
         let last_words = exit.last_words.as_ref();
         let has_lost_dependency = dependencies.excuse(index, last_words);
-        exit.excuse =
-            has_lost_dependency.or_else(|| restart_policy::excuse(endings[index], last_words, &rules));
+        let is_assertion =
+            exit.crash.is_of_client() && last_words.is_some_and(|it| it.message.contains("AssertionError"));
+        let is_reported = is_assertion && log.marks_of::<BrokenRuleEvent>().next().is_some();
+        let as_assertion =
+            is_reported.then(|| ExcuseRule::RestartPolicy.because("its assertion is judged instead"));
+        exit.excuse = has_lost_dependency
+            .or(as_assertion)
+            .or_else(|| restart_policy::excuse(endings[index], last_words, &rules));
     }
     exits
 }

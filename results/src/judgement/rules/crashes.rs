@@ -42,7 +42,7 @@ pub(crate) fn check(exits: &[Exit<'_>], log: &NemesisLog, reports: &ServerReport
     let Crash { node, status, .. } = first.crash;
     let reason = match &first.cause {
         CrashCause::Mistake(mistake) => format!("{node} {mistake}"),
-        _ => format!("the server on {node} crashed unexpectedly ({status}){others}"),
+        _ => format!("{} crashed unexpectedly ({status}){others}", first.crash.who()),
     };
     let nodes: BTreeSet<&str> = crashes.iter().map(|exit| exit.crash.node.as_str()).collect();
     let failures: Vec<Failure> =
@@ -138,7 +138,7 @@ fn of_node(exits: &[&Exit<'_>], log: &NemesisLog, node: &str, reports: &ServerRe
     // The run starts every server again when it heals the faults. A restart policy also does so later.
     let is_after_healing = log.start_of(phase::HEAL).is_some_and(|heal| last.exit.crash.time >= heal);
     let came_back = last.exit.is_restarted && recovery::recorded(log).recovered != Some(false);
-    let stays_down = crashes.len() > 1 && is_after_healing && !came_back;
+    let stays_down = crashes.len() > 1 && !last.exit.crash.is_of_client() && is_after_healing && !came_back;
     let lasting = describe(FailureKind::NoRestart, last).fingerprint;
 
     let mut failures: Vec<Failure> = Vec::new();
@@ -173,12 +173,13 @@ fn describe(kind: FailureKind, explained: &Explained<'_>) -> Failure {
         }
         _ => Failure { excerpt: log_tail.clone(), ..describe_exit(kind, explained) },
     };
-    Failure { nodes: vec![node.clone()], time: Some(*time), ..failure }
+    let nodes = if explained.exit.crash.is_of_client() { Vec::new() } else { vec![node.clone()] };
+    Failure { nodes, time: Some(*time), ..failure }
 }
 
 fn describe_exit(kind: FailureKind, Explained { exit, logged }: &Explained<'_>) -> Failure {
     let Exit { crash, cause, .. } = exit;
-    let Crash { node, status, .. } = crash;
+    let Crash { status, .. } = crash;
     // Only the status of a real crash names the process.
     let how = cause.reason().map_or_else(|| status.clone(), |_| cause.ending());
     let reason = cause.reason().unwrap_or_default();
@@ -192,7 +193,7 @@ fn describe_exit(kind: FailureKind, Explained { exit, logged }: &Explained<'_>) 
         FailureKind::NoRestart => "cannot start again",
         _ => "crashed",
     };
-    let sentence = format!("the server on {node} {what} ({status}).");
+    let sentence = format!("{} {what} ({status}).", crash.who());
     let Some(logged) = logged else { return Failure::new(kind, &detail(&stable(reason)), sentence) };
     let sentence = format!("{sentence} Its log says: {}", logged.line);
     let mut failure = Failure::new(kind, &detail(&logged.fingerprint), sentence);

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use checkers::{CheckResult, EventType, History};
+use checkers::{CheckResult, EventType, History, OpStatus, ValueRef};
 
-use super::progress::ProgressRules;
 use super::unknown_after_wait;
+use crate::judgement::service::measure::ProgressRules;
+use crate::record::hash::FastMap;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::{OperationsEvent, phase};
 use crate::record::stored_plan::StoredPlan;
@@ -13,7 +14,7 @@ use crate::record::stored_plan::StoredPlan;
 /// Returns `unknown` if the final reads failed.
 pub(crate) fn check(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option<CheckResult> {
     let what = if has_final_read(history, log)? {
-        // Built-in workloads read a sample, each key once. A file's final reads are repeated, and all are needed.
+        // Built-in workloads state the share of keys that they read. A file's final reads are repeated, and all are needed.
         plan.workload_definition.as_ref()?;
         format!("the final {} failed at every attempt", failed_final_read(history, log)?)
     } else {
@@ -45,4 +46,34 @@ pub fn failed_final_read(history: &History, log: &NemesisLog) -> Option<String> 
     }
     let ((f, value), _) = served.into_iter().find(|(_, is_served)| !is_served)?;
     Some(format!("`{f}` of {}", value.to_string().chars().take(60).collect::<String>()))
+}
+
+/// Returns how many of the keys with an acknowledged write the final reads saw, and how many there are. Returns `None`
+/// unless a built-in workload has moved on from key to key.
+pub(crate) fn share_of_keys<'h>(
+    history: &'h History,
+    log: &NemesisLog,
+    plan: &StoredPlan,
+) -> Option<(usize, usize)> {
+    let has_many_keys =
+        ["register", "append", "rw-register", "long-fork", "write-skew"].contains(&plan.workload.as_str());
+    let start = start(log).filter(|_| has_many_keys && plan.workload_definition.is_none())?;
+    let mut is_read: FastMap<&[u8], bool> = FastMap::default();
+    for operation in history.operations().filter(|operation| operation.status() == OpStatus::Ok) {
+        let request = operation.invocation;
+        let mut note = |key: ValueRef<'h>, is_write: bool| match is_read.get_mut(key.as_bytes()) {
+            Some(is_read) => *is_read |= operation.call > start,
+            None if is_write => _ = is_read.insert(key.as_bytes(), false),
+            None => {}
+        };
+        match (request.f.as_str(), request.value.as_pair()) {
+            ("txn", _) => {
+                let steps = request.value.as_list().into_iter().flatten().filter_map(ValueRef::as_triple);
+                steps.for_each(|(kind, key, _)| note(key, kind.as_str() != Some("r")));
+            }
+            (f @ ("read" | "write" | "cas"), Some((key, _))) => note(key, f != "read"),
+            _ => {}
+        }
+    }
+    Some((is_read.values().filter(|is_read| **is_read).count(), is_read.len()))
 }

@@ -71,7 +71,8 @@ impl<'a> Dependencies<'a> {
             // A process that was cut off or paused loses its connections too, but one that was killed has none.
             let hits_process =
                 attempt.nodes.contains(&crash.node) && Effect::of(&attempt.class) != Effect::Stops;
-            let is_anywhere = attempt.nodes.is_empty() && !attempt.cuts_only_clients();
+            let is_anywhere =
+                attempt.nodes.is_empty() && (crash.is_of_client() || !attempt.cuts_only_clients());
             attempt.outcome != Outcome::Skipped
                 && crash.time <= *span_of(attempt, limit).end()
                 && (hits_process || is_anywhere || attempt.nodes.iter().any(&is_dependency))
@@ -88,6 +89,9 @@ impl<'a> Dependencies<'a> {
             (index + 1..crashes.len()).take_while(|at| crashes[*at].time <= time.saturating_add(REPORT_LAG));
         // Two lost connections must not excuse each other.
         let later = later.filter(|at| self.endings[*at] != Ending::LostConnection);
-        earlier.chain(later).map(|at| &crashes[at]).find(|other| is_dependency(&other.node))
+        earlier
+            .chain(later)
+            .map(|at| &crashes[at])
+            .find(|other| !other.is_of_client() && is_dependency(&other.node))
     }
 }

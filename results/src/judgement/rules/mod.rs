@@ -2,7 +2,7 @@
 //!
 //! | rules | decide |
 //! |---|---|
-//! | `replicas`, `availability`, `timeouts`, `limits`, `invariants`, `assertions`, `broken_rules`, `user_tests` | violations beside those of the checkers |
+//! | `replicas`, `availability`, `timeouts`, `stranded_jobs`, `limits`, `invariants`, `assertions`, `broken_rules`, `user_tests` | violations beside those of the checkers |
 //! | `crashes`, `log_errors`, `corrupt_answers`, `recovery`, `early_end` | the other failures |
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
 //! | `lost_node`, `unfinished`, `late_data`, `interference`, `old_data`, `unobserved_sync` | which violations are not proven |
@@ -17,7 +17,7 @@
 //! - **Kind of failure.** `results/src/judgement/kind.rs`, a rule here that attaches it to its result, and its call
 //!   in `judge.rs`. A test requires a row in `harness/tests/cli/judgement/table.txt`.
 //! - **Excuse.** `ExcuseRule` in `results/src/judgement/observation.rs`, a file in `rules/` beside it, and a row in
-//!   `docs/reference/failures.md`.
+//!   `docs/reference/verdicts.md`.
 //! - **Limit on availability.** `targets/src/types/availability.rs`, `harness/src/engine/{flags,plan}/limits.rs`,
 //!   `results/src/record/limits.rs`, a file in `limits/`, and an anomaly.
 
@@ -47,6 +47,7 @@ pub(crate) mod recovery;
 pub(crate) mod replicas;
 pub(crate) mod restart_policy;
 pub(crate) mod room;
+pub(crate) mod stranded_jobs;
 pub(crate) mod timeouts;
 pub(crate) mod unfinished;
 pub(crate) mod unobserved_sync;

@@ -5,8 +5,8 @@ use checkers::evidence::Finding;
 use checkers::{CheckResult, Evidence, History};
 use serde_json::json;
 
-use crate::judgement::answers::{Answers, Problem};
 use crate::judgement::disturbances::Disturbances;
+use crate::judgement::service::{Request, ServiceRecord};
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
 use crate::record::stored_plan::{StoredPlan, TimeoutScope};
@@ -17,8 +17,6 @@ const ANOMALY: &str = "hung-operation";
 const ALGORITHM: &str = "counting";
 /// Built-in clients give up at 75 % of `--op-timeout`, and their timers are not exact.
 const TIMEOUT_PERCENT: u64 = 74;
-/// These operations wait for other clients by design.
-pub(super) const BLOCKING: [&str; 3] = ["acquire", "watch", "leader"];
 
 /// The operations of a run that timed out.
 pub(crate) struct Timeouts {
@@ -31,7 +29,7 @@ pub(crate) struct Timeouts {
 impl Timeouts {
     /// Returns `None` if no operation in `scope` timed out.
     pub(crate) fn among<'a, 'h: 'a>(
-        problems: impl IntoIterator<Item = &'a Problem<'h>>,
+        failures: impl IntoIterator<Item = &'a Request<'h>>,
         log: &NemesisLog,
         plan: &StoredPlan,
         disturbances: &Disturbances,
@@ -44,20 +42,19 @@ impl Timeouts {
             TimeoutScope::WithoutFault => (true, " without a fault"),
             TimeoutScope::Any => (false, ""),
         };
-        let is_disturbed = |it: &Problem<'_>| {
+        let is_disturbed = |it: &Request<'_>| {
             disturbances.has_fault(it.from, it.to) || disturbances.has_exit(it.from, it.to)
         };
-        let hung: Vec<&Problem<'_>> = problems
+        let hung: Vec<&Request<'_>> = failures
             .into_iter()
-            .filter(|it| it.error.is_some() && it.from >= load && it.to - it.from >= least)
-            .filter(|it| !BLOCKING.contains(&it.request.f.as_str()))
+            .filter(|it| it.from >= load && it.latency() >= least && !it.is_blocking)
             .filter(|it| !(is_excusable && is_disturbed(it)))
             .collect();
         let first = hung.first()?;
         let sentence = format!(
             "{} timed out{condition}, the first being `{}` at {}",
             counted(hung.len() as u64, "operation"),
-            clean(first.request.f.as_str(), 60),
+            clean(first.f.as_str(), 60),
             moment(first.from)
         );
         Some(Timeouts { calls: hung.iter().map(|it| it.call).collect(), sentence })
@@ -66,9 +63,10 @@ impl Timeouts {
 
 pub(crate) fn check(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option<CheckResult> {
     let scope = plan.fail_on_timeout?;
-    let problems = Answers::of(history, log).problems;
+    let record = ServiceRecord::of(history, log, plan);
     let disturbances = Disturbances::of(history, log, plan);
-    let Some(Timeouts { calls, sentence }) = Timeouts::among(&problems, log, plan, &disturbances, scope)
+    let Some(Timeouts { calls, sentence }) =
+        Timeouts::among(record.failures(), log, plan, &disturbances, scope)
     else {
         return Some(CheckResult::valid(ALGORITHM));
     };

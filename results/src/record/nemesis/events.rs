@@ -253,6 +253,10 @@ values! {
         pub read_only: Vec<String>,
         /// Whether the user defined operations, which may fail by the rules of the application.
         pub custom: bool,
+        /// Further operations that wait for other clients by design.
+        #[doc(hidden)]
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub blocking: Vec<String>,
     }
 
     /// The teardown could not fetch or remove something.

@@ -4,6 +4,7 @@ use std::io::Read;
 
 use memchr::{memmem, memrchr};
 
+use super::connection_errors::{MISTAKES, RUST, is_lost_connection};
 use super::simulated_line::SimulatedLine;
 use crate::record::stored_plan::LogRules;
 use crate::text::shorten;
@@ -23,7 +24,6 @@ const REPORT_LINES: usize = 60;
 const TRACEBACK_LINES: usize = 1000;
 const MAX_LINE_CHARS: usize = 400;
 
-pub(super) const RUST: &str = " panicked at ";
 pub(super) const PYTHON: &str = "Traceback (most recent call last):";
 /// Go writes these at the start of a line. Elsewhere they occur in ordinary messages.
 const AT_START: [&str; 2] = ["panic: ", "fatal error: "];
@@ -72,18 +72,6 @@ const UNCAUGHT: [&str; 7] = [
 pub(super) const CHAINED: &str = "above exception";
 /// The lines that may stand between such a text and its traceback.
 const HEADING_LINES: usize = 3;
-/// Python's exceptions that show a mistake in the code, caught or not.
-pub(super) const MISTAKES: [&str; 9] = [
-    "AssertionError",
-    "AttributeError",
-    "IndexError",
-    "KeyError",
-    "NameError",
-    "RecursionError",
-    "TypeError",
-    "UnboundLocalError",
-    "ZeroDivisionError",
-];
 /// Frames that are not in the server's own code.
 const RUNTIMES: [&str; 6] = ["/stormglass/job/", "/runtime/", "/rustc/", "sanitizer", "java.base/", "/asan/"];
 
@@ -219,8 +207,10 @@ impl Scanner<'_> {
             && !is_wanted
             && !has_any(&error.line, wanted)
             && !is_mistake;
-        let is_harmless =
-            !is_wanted && !is_mistake && CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
+        let is_exception = first.contains(PYTHON) || first.contains("Exception in thread \"");
+        let is_lost_link = is_exception && is_lost_connection(&error.line);
+        let is_io = is_lost_link || CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
+        let is_harmless = !is_wanted && !is_mistake && is_io;
         let is_ignored = has_any(first, ignore) || has_any(&error.line, ignore);
         if is_ignored {
             return self.add_mitigated(error, Mitigation::Ignored);

@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `logs` | the panics and sanitizer reports anywhere in a log |
 //! | `last_words` | the panic or uncaught exception with which a process ended |
+//! | `connection_errors` | whether such an error reports an unavailable peer or a mistake |
 //! | `simulated_line` | the prefix that the simulator gives each line |
 
+pub(crate) mod connection_errors;
 pub(crate) mod last_words;
 pub(crate) mod logs;
 pub(crate) mod simulated_line;

@@ -57,6 +57,9 @@ pub struct StoredPlan {
     pub fail_on_timeout: Option<TimeoutScope>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<Limit>,
+    /// Whether a run that has not tested its optional roles is `unknown`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub claims_optional_roles: bool,
     /// Whether a new client process needs no time to start. Only a run with limits says so.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub built_in_clients: bool,

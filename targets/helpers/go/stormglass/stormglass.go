@@ -345,7 +345,15 @@ func (w *worker) expire(r *request) {
 		if r.mayHaveEffect {
 			outcome = "info"
 		}
+		w.reportCall(map[string]any{"event": "running", "id": r.ID, "f": r.F})
 		send(answer{ID: r.ID, Type: outcome, Error: "timeout"})
+	}
+}
+
+// reportCall says what becomes of a call that has timed out in a kept object.
+func (w *worker) reportCall(notice map[string]any) {
+	if w.declaresReconnecting() && w.isKept && w.config.Greeting["open_calls"] == true {
+		send(notice)
 	}
 }
 
@@ -369,6 +377,7 @@ func (w *worker) run() {
 		}
 		a, keepConnection := w.perform(r)
 		if !w.inTime(func() { r.answered = true }) {
+			w.reportCall(map[string]any{"event": "returned", "id": r.ID})
 			return
 		}
 		if r.timer != nil {

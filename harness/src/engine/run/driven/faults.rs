@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use machines::nodes::cluster::futures_all;
-use results::run_results::Recovery;
+use results::internal::{RecoveryWait, Sought};
 use serde_json::{Value as Json, json};
 
 use super::{Refusal, Session, refuse};
@@ -160,18 +160,15 @@ impl Session<'_> {
     }
 
     /// Also starts the servers that have crashed, which `recover` must not hide from a test.
-    pub(in crate::engine::run) async fn restore(&self) -> Result<Recovery, ExecuteError> {
+    pub(in crate::engine::run) async fn restore(&self) -> Result<RecoveryWait, ExecuteError> {
         let began = self.recorder.now();
         let states = futures_all(self.plan.nodes.iter().map(|node| self.cluster.server_state(node))).await;
         let has_exit = states.iter().flatten().any(|state| state.end.is_some());
         let is_disturbed = has_exit || self.state.borrow().is_disturbed;
         let problem = if is_disturbed { self.heal_all().await? } else { None };
         self.state.borrow_mut().is_disturbed = problem.is_some();
-        Ok(Recovery {
-            recovered: Some(problem.is_none()),
-            seconds: Some(self.recorder.now().saturating_sub(began) as f64 / 1e9),
-            reason: problem.unwrap_or_else(|| "every server is ready".to_owned()),
-        })
+        let seconds = Some(self.recorder.now().saturating_sub(began) as f64 / 1e9);
+        Ok(RecoveryWait { seconds, awaited: Sought::Nodes(problem) })
     }
 
     /// Returns why the system has not recovered. It is not to blame for a fault that the harness failed to heal.

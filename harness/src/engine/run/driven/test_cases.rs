@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use machines::nodes::cluster::futures_all;
 use results::internal::{TestEvent, TestFailure};
+use results::nemesis::NemesisLog;
 use results::text::shorten;
 use serde_json::{Value as Json, json};
 use tokio::time::{sleep, timeout};
 
 use super::excerpt::{Excerpt, secrets};
 use super::{Refusal, Session, refuse};
+use crate::engine::run::recovery::waits;
 use crate::engine::secrets::mask_urls;
 use crate::engine::test_link::outcome::FaultsOfTest;
 use crate::engine::test_link::protocol::ReportedFailure;
@@ -45,7 +47,7 @@ impl Session<'_> {
         let earlier_fault = self.active_fault();
         self.end_faults().await;
         self.expected_crashes.forget_faults();
-        let obstacle = match self.restore().await {
+        let obstacle = match self.restore().await.map(|wait| wait.conclusion(&NemesisLog::default())) {
             Ok(recovery) if recovery.recovered == Some(true) => None,
             Ok(recovery) => Some(recovery.reason),
             Err(unhealed) => Some(unhealed.to_string()),
@@ -76,8 +78,8 @@ impl Session<'_> {
         let Some(excerpt) = excerpt else { return refuse("no test has begun") };
         let faults = self.record_end(failure).await;
         let restored = self.restore().await;
-        if let Ok(recovery) = &restored {
-            record_event(self.recorder, recovery);
+        if let Ok(wait) = &restored {
+            waits::record(self.recorder, wait.seconds, wait.awaited.clone());
         }
         self.state.borrow_mut().faults.clear();
         let judged = excerpt.judge(self.plan, self.recorder, faults).await;

@@ -1,9 +1,9 @@
-//! Records the exits of servers.
+//! Records the exits of servers and of client programs.
 
 use std::sync::Arc;
 
 use machines::nodes::OnCrash;
-use results::internal::{ExitEvent, explaining_fault};
+use results::internal::{CLIENT_PROGRAM, Circumstances, CrashCause, ExitEvent, explaining_fault};
 use results::nemesis::events::CrashEvent;
 
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
@@ -30,4 +30,16 @@ pub(crate) fn crash_recorder(recorder: &Arc<Recorder>, expected_crashes: &Arc<Ex
         };
         record_event(&recorder, &ExitEvent { crash, cause: &end.cause, circumstances });
     })
+}
+
+/// Returns a callback that records the exits of client programs. The run starts them again, as a restart policy would.
+pub(super) fn of_clients(recorder: &Arc<Recorder>) -> impl Fn(CrashCause, String) + Send + Sync + 'static {
+    let recorder = Arc::clone(recorder);
+    move |cause, log_tail| {
+        let node = CLIENT_PROGRAM.to_owned();
+        let crash =
+            CrashEvent { node, pid: Default::default(), status: cause.to_string(), log_tail, excuse: None };
+        let circumstances = Circumstances { is_restarted: true, ..Circumstances::default() };
+        record_event(&recorder, &ExitEvent { crash, cause: &cause, circumstances });
+    }
 }

@@ -8,8 +8,8 @@ use tokio::runtime::Handle;
 
 use super::{ExecuteError, Phases};
 use crate::engine::run::driven::Session;
+use crate::engine::run::recovery::waits;
 use crate::engine::run::settle::Settled;
-use crate::faults::runner::record_event;
 
 /// A workload has this many successes before the first test, so that a fault finds data, and again after the last.
 const MARGIN_OPERATIONS: u64 = 20;
@@ -50,8 +50,9 @@ impl Phases<'_> {
         tokio::select! {
             biased;
             () = self.interrupt.raised() => {}
-            recovery = session.restore() => {
-                record_event(self.recorder, &recovery?);
+            wait = session.restore() => {
+                let wait = wait?;
+                waits::record(self.recorder, wait.seconds, wait.awaited);
                 self.phase(phase::DONE);
             }
         }

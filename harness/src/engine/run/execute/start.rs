@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use results::internal::Awaited;
+use crate::engine::run::recovery::waits;
+use results::internal::{Awaited, Sought};
 use results::nemesis::events::phase;
-use results::run_results::Recovery;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::{ExecuteError, Phases};
 use crate::engine::run::{deploy, parts};
-use crate::faults::runner::{FirstStart, record_event};
+use crate::faults::runner::FirstStart;
 
 impl Phases<'_> {
     /// Starts the cluster. Returns why clients cannot use it, if a fault at the first start is to blame.
@@ -95,8 +95,7 @@ impl Phases<'_> {
             return Err(ExecuteError::Unhealed(unhealed.ours.join("; ")));
         }
         self.phase(phase::RECOVERY);
-        let reason = format!("no client could begin after the fault at the first start: {cause}");
-        record_event(self.recorder, &Recovery { recovered: Some(false), seconds: Some(0.0), reason });
+        waits::record(self.recorder, Some(0.0), Sought::FirstStart(cause));
         self.phase(phase::DONE);
         Ok(())
     }

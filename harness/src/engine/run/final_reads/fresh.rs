@@ -1,15 +1,14 @@
 //! Adds elements to a set after healing, until one has passed through the whole service. Only then is a missing
 //! element lost.
 
-use results::internal::FinalWaitEvent;
-use results::run_results::Recovery;
+use results::internal::{FinalWaitEvent, Sought, Undelivered};
 use workloads::Op;
 use workloads::generator::ops;
 
 use super::FinalPhase;
 use crate::engine::run::load::{Load, LoadError};
+use crate::engine::run::recovery::waits;
 use crate::faults::runner::parts::{Delivery, Since};
-use crate::faults::runner::record_event;
 
 /// A single element may be lost although delivery goes on.
 const MAX_ELEMENTS: usize = 8;
@@ -52,10 +51,10 @@ impl FreshElements {
         wait.delivery_stopped =
             wait.lacks_delivery && has_worked && phase.is_recovered && !wait.still_progressing;
         if wait.delivery_stopped {
-            let reason = "delivery stopped: no element that was sent after healing was delivered".to_owned();
-            record_event(
+            waits::record(
                 phase.recorder,
-                &Recovery { recovered: Some(false), seconds: Some(wait.seconds), reason },
+                Some(wait.seconds),
+                Sought::Element(Undelivered { has_backlog: false }),
             );
         }
     }

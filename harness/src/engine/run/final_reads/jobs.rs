@@ -4,10 +4,9 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use checkers::{Checker, EventType, History, Operation};
-use results::internal::{Awaited, FinalWaitEvent};
+use results::internal::{Awaited, FinalWaitEvent, Sought, Undelivered};
 use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
-use results::run_results::Recovery;
 use workloads::Op;
 use workloads::generator::ops;
 
@@ -15,7 +14,7 @@ use super::{ANNOUNCE_AFTER, FIRST_PAUSE, FinalPhase};
 use crate::engine::run::jobs::JobReports;
 use crate::engine::run::jobs::listing::{EFFECTS, Listing, PENDING};
 use crate::engine::run::load::{Load, LoadError};
-use crate::faults::runner::record_event;
+use crate::engine::run::recovery::waits;
 
 /// Workers that have been idle for this long have no backlog. It is longer than the polling interval of most.
 const IDLE_TIME: Duration = Duration::from_millis(1500);
@@ -152,18 +151,10 @@ impl FinalPhase<'_> {
             ..FinalWaitEvent::default()
         };
         if is_undelivered {
-            let (recovered, reason) = match still_progressing {
-                true => (
-                    None,
-                    "the workers were still running older jobs; lower --rate or raise --recovery-limit",
-                ),
-                false => {
-                    (Some(false), "delivery stopped: no job that was submitted after healing was started")
-                }
-            };
-            record_event(
+            waits::record(
                 self.recorder,
-                &Recovery { recovered, seconds: Some(wait.seconds), reason: reason.to_owned() },
+                Some(wait.seconds),
+                Sought::Job(Undelivered { has_backlog: still_progressing }),
             );
         }
         self.list(load, PENDING).await?;

@@ -5,16 +5,15 @@ use std::time::Duration;
 use checkers::internal::{Facts, FinalReads, Keys};
 use checkers::invariants::Queue;
 use checkers::{Budget, Checker, Verdict};
-use results::internal::{Awaited, FinalWaitEvent};
+use results::internal::{Awaited, FinalWaitEvent, Sought, Undelivered};
 use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
-use results::run_results::Recovery;
 use workloads::{Capability, GeneratorExt};
 
 use super::FinalPhase;
 use super::deliveries::{Deliveries, Demands};
 use crate::engine::run::load::{Load, LoadError};
-use crate::faults::runner::record_event;
+use crate::engine::run::recovery::waits;
 
 /// The time for taking the elements that a broker releases at the last moment, unless the wait is shorter.
 const DRAIN_LIMIT: Duration = Duration::from_secs(30);
@@ -35,13 +34,9 @@ impl FinalPhase<'_> {
         wait.lacks_delivery =
             self.first_delivery.is_some() && (!self.is_recovered || deliveries.awaits_fresh());
         // The first `recovery` event only showed that clients get answers.
-        let seconds = Some(wait.seconds);
-        if wait.delivery_stopped {
-            let reason = "delivery stopped: no element that was sent after healing was delivered".to_owned();
-            record_event(self.recorder, &Recovery { recovered: Some(false), seconds, reason });
-        } else if wait.still_progressing && deliveries.awaits_fresh() {
-            let reason = "the queue was still delivering older elements; raise --recovery-limit".to_owned();
-            record_event(self.recorder, &Recovery { recovered: None, seconds, reason });
+        if wait.delivery_stopped || wait.still_progressing && deliveries.awaits_fresh() {
+            let awaited = Sought::Element(Undelivered { has_backlog: !wait.delivery_stopped });
+            waits::record(self.recorder, Some(wait.seconds), awaited);
         }
         Ok(Some(wait))
     }

@@ -47,12 +47,3 @@ fn a_crashed_holder_keeps_the_lock_for_its_lease() {
     holders.update(thread, &event((5, 0, EventType::Info, "crash", "")).1);
     assert!(holders.was_held_since("", 1_000_005) && !holders.was_held_since("", 1_000_006));
 }
-
-#[test]
-fn damaged_files_of_a_minority_do_not_excuse_other_servers() {
-    let names = |count| vec!["n".to_owned(); count];
-    for (lost, servers, expected) in [(0, 3, false), (1, 2, false), (1, 0, true), (2, 1, true)] {
-        let unhealed = Unhealed { lost: names(lost), servers: names(servers), ..Unhealed::default() };
-        assert_eq!(is_excused(&unhealed, 3), expected, "{lost} {servers}");
-    }
-}

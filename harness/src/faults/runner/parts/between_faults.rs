@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use results::internal::{Demands, Shares};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -39,6 +40,8 @@ pub(in crate::faults::runner) enum Readiness {
 pub(in crate::faults::runner) struct BetweenFaults {
     /// When that fault ended, until every part has worked.
     healed_at: Option<u64>,
+    /// The same time, which stays. A failure can open a claim again until the next fault.
+    last_end: Option<u64>,
     /// The workers that are silent for longer than is usual.
     late_workers: Vec<String>,
     test: JoinSet<()>,
@@ -59,6 +62,16 @@ impl BetweenFaults {
             && self.healed_at.is_none()
             && runner.begun().iter().rfind(|step| step.id == id).is_some_and(upgrades_workers);
         self.healed_at = (!is_proven).then(|| runner.recorder.now());
+        self.last_end = Some(runner.recorder.now());
+    }
+
+    /// Returns `None` unless an operation or an address of the user's code still fails.
+    fn await_claims(&self, runner: &FaultRunner) -> Option<Readiness> {
+        let settings = runner.parts.settings.as_ref().filter(|settings| settings.has_own_code)?;
+        let now = runner.recorder.now();
+        let is_overdue = Duration::from_nanos(now.saturating_sub(self.last_end?)) >= settings.limit;
+        let readiness = if is_overdue { Readiness::Overdue } else { Readiness::Awaited };
+        runner.has_open_claim(is_overdue, now).then_some(readiness)
     }
 
     /// `calm` is the time for which no fault will be in force, or `None` if one is.
@@ -78,6 +91,9 @@ impl BetweenFaults {
         }
         if parts.failure().is_some() {
             return Readiness::Failed;
+        }
+        if let Some(readiness) = calm.and_then(|_| self.await_claims(runner)) {
+            return readiness;
         }
         let Some((settings, healed_at)) = parts.settings.as_ref().zip(self.healed_at) else {
             return Readiness::Working;
@@ -138,6 +154,16 @@ impl BetweenFaults {
 }
 
 impl FaultRunner {
+    /// Returns whether an operation or an address still fails. Once its time is over, only a broken one counts.
+    fn has_open_claim(&self, is_time_over: bool, now: u64) -> bool {
+        let is_damaged = |node: &String| self.expected_crashes.damage_reason(node).is_some();
+        let is_open = |shares: &Shares| match is_time_over {
+            true => shares.has_broken_part(now),
+            false => shares.is_open(Demands::NoSymptom, &[], now),
+        };
+        !self.cluster.names().iter().any(is_damaged) && self.recorder.shares(is_open) == Some(true)
+    }
+
     /// Returns whether a client that is kept has not been served, or the service as a whole has delivered nothing.
     fn is_service_late(&self, settings: &PartSettings, since: Since, now: u64) -> bool {
         let is_damaged = |node: &String| self.expected_crashes.damage_reason(node).is_some();

@@ -291,6 +291,11 @@ impl Work {
         self.waiting.values().filter(|it| it.is_acknowledged && it.sent_at >= time).count()
     }
 
+    /// Returns the acknowledged elements that have not arrived, each with the time at which it was sent.
+    pub(super) fn unfinished(&self) -> impl Iterator<Item = (i64, u64)> {
+        self.waiting.iter().filter(|(_, it)| it.is_acknowledged).map(|(id, it)| (*id, it.sent_at))
+    }
+
     pub(super) fn is_in_job(&self, node: &str) -> bool {
         self.workers.get(node).is_some_and(|worker| worker.open_attempts > 0)
     }

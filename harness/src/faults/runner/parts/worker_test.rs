@@ -12,7 +12,7 @@ use results::nemesis::events::WarningEvent;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::{Demand, POLL_INTERVAL, PartFailure, PartSettings, Since};
+use super::{Demand, POLL_INTERVAL, PartFailure, PartSettings, Since, nanoseconds};
 use crate::faults::runner::{FaultRunner, record_event};
 
 /// The time that a test usually needs besides the recovery limit.
@@ -23,6 +23,8 @@ const IDLE_TIME: Duration = Duration::from_millis(500);
 const GRACE_MS: u64 = 5_000;
 /// With fewer accepted jobs, the worker may have had none to take.
 const MIN_JOBS: u64 = 3;
+/// So many stranded jobs are recorded.
+const MAX_STRANDED: usize = 100;
 /// The id under which the test holds workers down. No step has it.
 const TEST_STEP: u64 = u64::MAX - 1;
 
@@ -48,6 +50,7 @@ struct Test<'a> {
     since: Since,
     stop: &'a watch::Receiver<bool>,
     stopped: Vec<String>,
+    stranded: Vec<i64>,
 }
 
 impl FaultRunner {
@@ -126,7 +129,7 @@ impl FaultRunner {
         let tested = self.silent_workers(subjects, since).await;
         let mut event = WorkerTestEvent { tested, ..WorkerTestEvent::default() };
         record_event(&self.recorder, &event);
-        let mut test = Test { settings, subjects, since, stop, stopped: Vec::new() };
+        let mut test = Test { settings, subjects, since, stop, stopped: Vec::new(), stranded: Vec::new() };
         let result = self.stop_others_in_turn(&mut test).await;
         if let Some(error) = self.processes.restart(TEST_STEP).await.error {
             self.warn(format!("a worker that the run had stopped for a test did not start again: {error}"));
@@ -134,6 +137,7 @@ impl FaultRunner {
         self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).remove(&TEST_STEP);
         event.is_over = true;
         event.stopped = test.stopped;
+        event.stranded = test.stranded;
         record_event(&self.recorder, &event);
         self.parts.set_demand(Demand::Usual);
         result
@@ -198,6 +202,8 @@ impl FaultRunner {
 
     /// Stops the workers once they have no job, so that the test loses none. The error names one whose job hangs,
     /// which a restart would cure.
+    ///
+    /// A restart can also free a job that a worker has stranded, so each unfinished job gets its whole time first.
     async fn stop_when_idle(&self, test: &mut Test<'_>, nodes: Vec<String>) -> Result<(), String> {
         self.parts.set_demand(Demand::Nothing);
         let held_at = self.recorder.now();
@@ -209,7 +215,7 @@ impl FaultRunner {
             let last_activity = self.parts.work().last_arrival_at().max(held_at);
             let quiet = Duration::from_nanos(self.recorder.now().saturating_sub(last_activity));
             match busy {
-                None if quiet >= IDLE_TIME => break,
+                None if quiet >= IDLE_TIME && !self.has_job_with_time_left(test) => break,
                 Some(node) if quiet >= test.settings.limit + test.settings.job_time => {
                     return Err(node.clone());
                 }
@@ -217,11 +223,23 @@ impl FaultRunner {
             }
             sleep(POLL_INTERVAL).await;
         }
+        if test.stopped.is_empty() {
+            test.stranded = self.parts.work().unfinished().map(|(job, _)| job).collect();
+            test.stranded.sort_unstable_by(|a, b| b.cmp(a));
+            test.stranded.truncate(MAX_STRANDED);
+        }
         self.processes.bring_down(TEST_STEP, &nodes, &Task::Terminate { grace_ms: GRACE_MS }).await;
         test.stopped.extend(nodes);
         let label = format!("a test of workers has stopped {}", test.stopped.join(" and "));
         self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).insert(TEST_STEP, label);
         Ok(())
+    }
+
+    fn has_job_with_time_left(&self, test: &Test<'_>) -> bool {
+        let limit = nanoseconds(test.settings.limit + test.settings.job_time);
+        let latest = self.parts.work().unfinished().map(|(_, sent)| sent.max(test.since.sent)).max();
+        test.stopped.is_empty()
+            && latest.is_some_and(|since| self.recorder.now() < since.saturating_add(limit))
     }
 
     /// Another test would meet the same obstacle, so these workers get none until they take a job again.

@@ -27,6 +27,7 @@ pub(super) fn check(project: &Path, file: &str, line: &str) {
     check_errors(&mut keeping);
     check_assertions(&mut keeping, file);
     check_abandoned_calls(&mut keeping);
+    check_open_calls(&mut start("RECONNECTS=true"));
 }
 
 fn declaration(helper: &mut Helper) -> Option<Json> {
@@ -104,4 +105,29 @@ fn check_abandoned_calls(helper: &mut Helper) {
         assert_eq!(helper.ask(each, "goodbye", Json::Null)["type"], "ok");
     }
     assert_eq!(helper.ask(observer, "unblock", Json::Null)["value"], writes, "a failed write ran later");
+}
+
+fn check_open_calls(helper: &mut Helper) {
+    declaration(helper);
+    let observer = helper.open("", NEVER_MS);
+    let client = helper.next_id;
+    let mut greeting = greeting(client, &json!({"mode": "", "closing": ""}), SHORT_MS);
+    greeting["open_calls"] = json!(true);
+    helper.ask(client, "hello", greeting);
+    age(helper, client);
+    let notices =
+        |helper: &Helper, event: &str| helper.notices.iter().filter(|it| it["event"] == event).count();
+    let is_running =
+        |helper: &Helper| helper.notices.iter().any(|it| it["event"] == "running" && it["f"] == "read");
+    wait_until(LIMIT, || {
+        helper.ask(client, "read", json!(["hang", null]));
+        is_running(helper).then_some(())
+    })
+    .unwrap();
+    assert!(notices(helper, "returned") < notices(helper, "running"));
+    wait_until(LIMIT, || {
+        helper.ask(observer, "unblock", Json::Null);
+        (notices(helper, "returned") >= notices(helper, "running")).then_some(())
+    })
+    .unwrap();
 }

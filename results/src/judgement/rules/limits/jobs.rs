@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use checkers::internal::{JobEvent, JobState, cold};
 
 use super::Run;
-use super::requests::{Kind, Request};
+use crate::judgement::service::{Kind, Request};
 use crate::record::nemesis::Outcome;
 
 /// The end of a job that no worker finished.
@@ -35,8 +35,8 @@ impl<'h> Jobs<'h> {
             return None;
         }
         let mut submissions: HashMap<i64, &Request<'h>> = HashMap::new();
-        for request in &run.requests.0 {
-            let is_acknowledged = request.is_served && request.kind == Some(Kind::Change);
+        for request in run.service.requests() {
+            let is_acknowledged = request.is_served() && request.kind == Some(Kind::Change);
             if let Some(job) = run.history.event(request.call).value.as_int().filter(|_| is_acknowledged) {
                 // The service may drop a repeated submission.
                 submissions.entry(job).or_insert(request);

@@ -3,21 +3,15 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `requests` | the operations that say something about the service |
-//! | `refusals` | the errors that are an application's usual answers |
 //! | `jobs` | the reports of the workers, as requests |
-//! | `pauses` | the times between failures in which other operations succeeded |
 //! | `outage`, `latency`, `optional_roles` | one limit each |
-//! | `stalls` | the time that the system is not charged for |
+//! | `unsent` | the requests that were due while every client waited |
 
 mod jobs;
 mod latency;
 mod optional_roles;
 mod outage;
-mod pauses;
-mod refusals;
-mod requests;
-mod stalls;
+mod unsent;
 
 use std::collections::BTreeMap;
 
@@ -27,16 +21,17 @@ use checkers::{CheckResult, Evidence, History};
 
 use crate::judgement::exits::Exit;
 use crate::judgement::kind::Gap;
+use crate::judgement::service::{SECOND, ServiceRecord};
 use crate::record::limits::Limit;
 use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::NemesisLog;
+use crate::record::nemesis::events::phase;
 use crate::record::stored_plan::StoredPlan;
-use crate::text::words::duration;
-use requests::Requests;
+use crate::text::words::{clean, duration};
 
 pub(crate) const NAME: &str = LIMITS;
 const ALGORITHM: &str = "counting";
-const SECOND: u64 = 1_000_000_000;
+const MAX_ERROR_BYTES: usize = 200;
 
 /// What the limits are held against.
 struct Run<'a> {
@@ -44,13 +39,47 @@ struct Run<'a> {
     log: &'a NemesisLog,
     plan: &'a StoredPlan,
     exits: &'a [Exit<'a>],
-    requests: Requests<'a>,
+    service: &'a ServiceRecord<'a>,
 }
 
 impl Run<'_> {
     /// Returns the nodes that take requests from the clients.
     fn serving_nodes(&self) -> &[String] {
-        self.plan.roles.first().map_or(&self.plan.nodes, |role| &role.nodes)
+        self.service.serving_nodes()
+    }
+
+    fn judge(&self, limit: &Limit) -> Vec<Judged> {
+        match limit {
+            Limit::MaxOutage { ms } => vec![outage::judge(self, *ms)],
+            Limit::MaxLatency { percentile, ms } => vec![latency::judge(self, *percentile, *ms)],
+            Limit::ServesWithout { roles } => optional_roles::judge(self, roles),
+        }
+    }
+
+    /// A guess that some errors are refusals can prevent an accusation, but shows no limit to hold.
+    fn judge_beyond_guesses(
+        &self,
+        limit: &Limit,
+        without_guesses: Option<&ServiceRecord<'_>>,
+    ) -> Vec<Judged> {
+        let judged = self.judge(limit);
+        let is_in_doubt =
+            |it: &Judged| !matches!(it.measurement.status, LimitStatus::Kept | LimitStatus::Untested);
+        let Some(service) = without_guesses.filter(|_| !judged.iter().any(is_in_doubt)) else {
+            return judged;
+        };
+        let Some(Judged { measurement, .. }) =
+            Run { service, ..*self }.judge(limit).into_iter().find(is_in_doubt)
+        else {
+            return judged;
+        };
+        let guess = self.service.guess_after(measurement.span.map_or(0, |(from, _)| from));
+        let error = clean(&guess.and_then(|request| request.error()).unwrap_or_default(), MAX_ERROR_BYTES);
+        let sentence = format!(
+            "a limit holds only if `{error}` is a refusal by the application's rules; if it is, mark it as contention"
+        );
+        let text = format!("possibly {}", measurement.text);
+        vec![Judged::new(measurement.limit, LimitStatus::Unproven, text).saying(sentence, Vec::new())]
     }
 }
 
@@ -65,7 +94,7 @@ struct Judged {
 
 impl Judged {
     fn new(limit: Limit, status: LimitStatus, text: String) -> Self {
-        let measurement = Measurement { limit, status, measured_ms: None, span: None, text };
+        let measurement = Measurement { limit, status, measured_ms: None, due_ms: None, span: None, text };
         Judged { measurement, sentence: None, calls: Vec::new() }
     }
 
@@ -90,23 +119,19 @@ pub(crate) fn check(
     if plan.limits.is_empty() {
         return None;
     }
-    let requests = Requests::of(history, log, plan)?;
-    let run = Run { history, log, plan, exits, requests };
-    let mut all = Vec::new();
-    for limit in &plan.limits {
-        match limit {
-            Limit::MaxOutage { ms } => all.push(outage::judge(&run, *ms)),
-            Limit::MaxLatency { percentile, ms } => all.push(latency::judge(&run, *percentile, *ms)),
-            Limit::ServesWithout { roles } => all.extend(optional_roles::judge(&run, roles)),
-        }
-    }
+    log.start_of(phase::LOAD)?;
+    let service = &ServiceRecord::of(history, log, plan);
+    let without_guesses = service.without_guesses();
+    let run = Run { history, log, plan, exits, service };
+    let judge = |limit| run.judge_beyond_guesses(limit, without_guesses.as_ref());
+    let mut all = Vec::from_iter(plan.limits.iter().flat_map(judge));
     // The first violation is the headline, and a needed role says more than the outage that it causes.
     cold::sort_by_key(&mut all, |it| {
         let Measurement { limit, status, .. } = &it.measurement;
         !(*status == LimitStatus::Broken && matches!(limit, Limit::ServesWithout { .. }))
     });
     let measurements = Vec::from_iter(all.iter().map(|it| &it.measurement));
-    let result = verdict(history, &all).with(LIMITS, measurements);
+    let result = verdict(history, plan, &all).with(LIMITS, measurements);
     let remarks = [LimitStatus::Kept, LimitStatus::Untested].map(|status| sentences(&all, status)).concat();
     Some(if remarks.is_empty() { result } else { result.with("warning", remarks.join("; ")) })
 }
@@ -115,7 +140,7 @@ fn sentences(all: &[Judged], status: LimitStatus) -> Vec<&str> {
     all.iter().filter(|it| it.measurement.status == status).filter_map(|it| it.sentence.as_deref()).collect()
 }
 
-fn verdict(history: &History, all: &[Judged]) -> CheckResult {
+fn verdict(history: &History, plan: &StoredPlan, all: &[Judged]) -> CheckResult {
     let evidence = |it: &Judged| {
         let sentence = it.sentence.clone().unwrap_or_default();
         Evidence::Finding(Finding::new(history, it.measurement.limit.anomaly(), sentence, &it.calls))
@@ -131,8 +156,16 @@ fn verdict(history: &History, all: &[Judged]) -> CheckResult {
         let reason = format!("{sentence}. The harness itself was stalled, which can explain that");
         return Gap::Undecided.attach(CheckResult::unknown(ALGORITHM, reason));
     }
-    match sentences(all, LimitStatus::Unproven).first() {
-        Some(sentence) => Gap::Undecided.attach(CheckResult::unknown(ALGORITHM, (*sentence).to_owned())),
+    if let Some(sentence) = sentences(all, LimitStatus::Unproven).first() {
+        return Gap::Undecided.attach(CheckResult::unknown(ALGORITHM, (*sentence).to_owned()));
+    }
+    let is_untested_role = |it: &&Judged| {
+        let Measurement { limit, status, .. } = &it.measurement;
+        *status == LimitStatus::Untested && matches!(limit, Limit::ServesWithout { .. })
+    };
+    match all.iter().find(is_untested_role).filter(|_| plan.claims_optional_roles) {
+        Some(Judged { sentence, .. }) => Gap::FaultWithoutEffect
+            .attach(CheckResult::unknown(ALGORITHM, sentence.clone().unwrap_or_default())),
         None => CheckResult::valid(ALGORITHM),
     }
 }

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::jobs::{Jobs, NEVER};
-use super::requests::{Kind, Request, success_times};
-use super::stalls::Stalls;
 use super::{Judged, Run, SECOND};
 use crate::judgement::exits::Exit;
 use crate::judgement::observation::ExcuseRule;
 use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::restart_policy::is_orderly;
+use crate::judgement::service::answers::Class;
+use crate::judgement::service::stalls::Stalls;
+use crate::judgement::service::{Kind, Part, Request, success_times};
 use crate::record::fault_classes::Effect;
 use crate::record::limits::{Limit, role_list};
 use crate::record::measurements::LimitStatus;
@@ -247,7 +248,9 @@ fn sort_faults<'a>(run: &Run<'a>, optional: &[&StoredRole]) -> (Vec<Absence<'a>>
 
 /// Returns whether an exit is a cause of failures, and not the way in which the service breaks its promise.
 fn can_explain(run: &Run<'_>, exit: &Exit<'_>, absences: &[Absence<'_>]) -> bool {
-    if exit.excuse.as_ref().is_some_and(|it| it.rule == ExcuseRule::LostDependency) {
+    if exit.crash.is_of_client()
+        || exit.excuse.as_ref().is_some_and(|it| it.rule == ExcuseRule::LostDependency)
+    {
         return false;
     }
     let is_serving = run.serving_nodes().contains(&exit.crash.node);
@@ -306,7 +309,7 @@ fn invoked_in<'r, 'a>(requests: &'r [&'a Request<'a>], span: Range<u64>) -> &'r 
 
 /// Returns when a request had failed. One that is served only after the healing has failed once it was slow.
 fn failed_at(request: &Request<'_>, healing: u64) -> Option<u64> {
-    if !request.is_served {
+    if !request.is_served() {
         return Some(request.to);
     }
     let slow_at = request.from.saturating_add(GRACE);
@@ -316,20 +319,22 @@ fn failed_at(request: &Request<'_>, healing: u64) -> Option<u64> {
 impl<'a> Service<'a> {
     /// One operation must not cover for another that always fails, so each is a service too.
     fn all(run: &'a Run<'a>, others: &[Range<u64>]) -> Vec<Self> {
-        let of_kind = |kind: Kind| Service::of(kind.noun().to_owned(), run.requests.of_kind(kind), others);
+        let of_kind = |kind: Kind| {
+            Service::of(kind.noun().to_owned(), run.service.of_part(Part::of_kind(kind)), others)
+        };
         let mut all = Vec::from(Kind::ALL.map(of_kind));
         let mut operations: BTreeMap<&str, Vec<&Request<'_>>> = BTreeMap::new();
-        for request in run.requests.of_kind(Kind::Any) {
-            operations.entry(request.f).or_default().push(request);
+        for request in run.service.of_part(Part::of_kind(Kind::Any)) {
+            operations.entry(request.f.as_str()).or_default().push(request);
         }
         for (f, requests) in operations {
             // A failure has the kind that was asked for, and a success may not, such as an empty `dequeue`.
-            let failure = requests.iter().find(|request| !request.is_served);
+            let failure = requests.iter().find(|request| !request.is_served());
             let Some(kind) = failure.or(requests.first()).and_then(|request| request.kind) else { continue };
             let service = Service::of(format!("`{}`", clean(f, MAX_NAME_BYTES)), requests, others);
             // An operation that never works does not fail because of a role.
             if !service.successes.is_empty() {
-                all.push(Service { peers: Some(run.requests.of_kind(kind)), ..service });
+                all.push(Service { peers: Some(run.service.of_part(Part::of_kind(kind))), ..service });
             }
         }
         all
@@ -347,19 +352,20 @@ impl<'a> Service<'a> {
         let successes = success_times(&requests);
         let recovered = |healed: u64| {
             let later = &requests[requests.partition_point(|request| request.from < healed)..];
-            let steady = later.iter().find(|it| it.is_served && it.to != NEVER)?.to.saturating_add(STEADY);
+            let steady = later.iter().find(|it| it.is_served() && it.to != NEVER)?.to.saturating_add(STEADY);
             successes.get(successes.partition_point(|time| *time < steady)).copied()
         };
         let disturbances = others.iter().map(|it| it.start..recovered(it.end).unwrap_or(u64::MAX)).collect();
         Service { noun, requests, peers: None, successes, disturbances, usual_wait: None }
     }
 
-    /// Returns `None` if it was not asked, or only late and without a failure.
+    /// Returns `None` if it was not asked, only late and without a failure, or only beyond a rate limit.
     fn has_served_in(&self, span: &Range<u64>) -> Option<bool> {
         let asked = invoked_in(&self.requests, span.clone());
-        let has_served = asked.iter().any(|request| request.is_served && request.to < span.end);
-        let was_in_time = asked.first()?.from < span.start.midpoint(span.end);
-        let has_failed = asked.iter().any(|request| !request.is_served);
+        let has_served = asked.iter().any(|request| request.is_served() && request.to < span.end);
+        let mut admitted = asked.iter().filter(|request| request.class != Class::Throttled).peekable();
+        let was_in_time = admitted.peek()?.from < span.start.midpoint(span.end);
+        let has_failed = admitted.any(|request| !request.is_served());
         (has_served || was_in_time || has_failed).then_some(has_served)
     }
 
@@ -395,7 +401,7 @@ impl<'a> Service<'a> {
         }
         let Range { start, end } = absence.widest_span;
         let asked = invoked_in(&self.requests, served.max(start)..end);
-        let mut failures = asked.iter().take_while(|it| !it.is_served).map(|it| it.to.min(end));
+        let mut failures = asked.iter().take_while(|it| !it.is_served()).map(|it| it.to.min(end));
         let Some(first) = failures.next() else { return false };
         failures.any(|time| time.saturating_sub(first) >= absence.least_stop())
     }
@@ -435,7 +441,7 @@ impl<'a> Service<'a> {
         }
         // A rare operation may fail only until a circuit breaker opens, and not be sent again.
         let counted_from = match &self.peers {
-            Some(peers) => invoked_in(peers, start..end).iter().find(|request| request.is_served)?.to,
+            Some(peers) => invoked_in(peers, start..end).iter().find(|request| request.is_served())?.to,
             None => start,
         };
         let failures = Vec::from_iter(unserved.into_iter().filter(|request| request.to > counted_from));

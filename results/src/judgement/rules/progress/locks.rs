@@ -25,7 +25,7 @@ pub(super) fn served_seconds(history: &History, load: &Load) -> Option<u64> {
         spans.extend(hold.map(|(since, lease)| (since, call.time.saturating_add(remaining(lease)))));
         let Some(end) = operation.completion_event() else { continue };
         let is_ok = operation.status() == OpStatus::Ok;
-        let is_refused = is_contention(&end);
+        let is_refused = is_contention(end.event_type, end.extra);
         if is_ok && matches!(f, "acquire" | "renew") || is_refused && f == "acquire" {
             spans.push((end.time, end.time));
         }

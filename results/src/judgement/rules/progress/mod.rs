@@ -7,7 +7,6 @@
 //! seen to have ended is no excuse.
 
 pub(crate) mod locks;
-mod measure;
 mod successes;
 mod windows;
 
@@ -28,7 +27,6 @@ use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
 use crate::record::upgrade::contention::is_contention;
 use crate::text::words::{clean, upper_first};
-pub use measure::{ProgressMeasure, ProgressRules};
 use successes::{Load, Success};
 use windows::{Tolerable, Window};
 
@@ -147,7 +145,10 @@ impl Service {
             by_fault,
             progress: load.progress().count(),
             lock_seconds: locks::served_seconds(history, &load),
-            conflicts: history.events().filter(|it| is_contention(it) && *it.f != *"acquire").count(),
+            conflicts: history
+                .events()
+                .filter(|it| is_contention(it.event_type, it.extra) && *it.f != *"acquire")
+                .count(),
             shortfall,
         })
     }

@@ -3,11 +3,10 @@
 //! Other threads, or the next start of a container, may write to the log after it. So a report that a runtime prints
 //! only when it ends the process counts anywhere in the given lines, and any other stack trace only at their end.
 
-mod connection_errors;
-
-use connection_errors::{names_lost_connection, names_mistake};
-
-use super::logs::{CHAINED, PYTHON, RUST, names_exception};
+use super::connection_errors::{
+    RUST, has_type_of_connection_error, names_link_module, names_lost_connection, names_mistake,
+};
+use super::logs::{CHAINED, PYTHON, names_exception};
 use crate::record::crash_cause::CrashCause;
 use crate::text::stack_trace::{
     frames, in_group, is_group_border, is_python_top_frame, python_frames, without_process_name,
@@ -35,6 +34,18 @@ pub(crate) struct LastWords {
     pub(crate) message: String,
     /// That line, its continuation and the errors that caused it, without frames.
     text: String,
+    origin: Origin,
+}
+
+/// Where an error was raised, as far as its report says.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Origin {
+    #[default]
+    Unknown,
+    /// A library has emitted it as the `error` event of a connection, and nothing listened.
+    Connection,
+    /// A statement failed while another exception was handled. That one is not its cause.
+    Handler,
 }
 
 impl LastWords {
@@ -63,7 +74,7 @@ impl LastWords {
     }
 
     fn of_line(line: &str) -> Self {
-        LastWords { message: line.trim().to_owned(), text: String::new() }
+        LastWords { message: line.trim().to_owned(), text: String::new(), origin: Origin::Unknown }
     }
 
     /// Returns the message, unless it is earlier in the log.
@@ -76,9 +87,16 @@ impl LastWords {
         line.contains(SANITIZER) == (self.message == CUT_SANITIZER)
     }
 
-    /// Returns whether the error says that a peer was unavailable. A mistake in handling such an error is none.
+    /// Returns whether the error says that a peer was unavailable. Its type and its origin count before its words,
+    /// and a mistake in handling such an error is none.
     pub(crate) fn is_connection_error(&self) -> bool {
-        !names_mistake(&self.message) && names_lost_connection(&self.text)
+        match self.origin {
+            _ if names_mistake(&self.message) => false,
+            _ if has_type_of_connection_error(&self.message) => true,
+            Origin::Connection => true,
+            Origin::Handler => names_lost_connection(&self.message),
+            Origin::Unknown => names_lost_connection(&self.text),
+        }
     }
 
     /// Returns the host names in the addresses to which a connection was refused.
@@ -183,7 +201,13 @@ impl<'a> Lines<'a> {
         let end = self.last(|line| line.starts_with("Node.js v"))?;
         let start = self.lines[..end].iter().rposition(|line| is_caret(line)).map_or(0, |caret| caret + 1);
         let message = (start..end).find(|at| !self.lines[*at].trim().is_empty())?;
-        Some(self.report(message, message..end))
+        let report = &self.lines[message..end];
+        let is_in_library = |frame: &&str| frame.contains("node_modules") || frame.contains("node:");
+        let first_frame = report.iter().find(|line| line.trim_start().starts_with("at "));
+        let is_emitted = report.iter().any(|line| line.starts_with("Emitted 'error' event"));
+        let is_of_link = first_frame.is_some_and(|frame| is_in_library(frame) && names_link_module(frame));
+        let origin = if is_emitted && is_of_link { Origin::Connection } else { Origin::Unknown };
+        Some(LastWords { origin, ..self.report(message, message..end) })
     }
 
     fn python(&self) -> Option<LastWords> {
@@ -194,7 +218,26 @@ impl<'a> Lines<'a> {
         let is_from_top = is_python_top_frame(first_frame);
         let end = self.end_of(message);
         let is_last = self.lines[end..].iter().all(|line| line.trim().is_empty());
-        (is_from_top || is_last).then(|| self.report(message, self.start_of_chain(heading)..end))
+        let before = self.lines[..heading.unwrap_or(0)].iter().rfind(|line| !line.trim().is_empty());
+        let is_in_handler = before.is_some_and(|line| line.starts_with("During handling of"));
+        let is_mistake =
+            is_in_handler && heading.is_some_and(|at| !self.is_raised_by_handler(at, last_frame));
+        let origin = if is_mistake { Origin::Handler } else { Origin::Unknown };
+        let report = || LastWords { origin, ..self.report(message, self.start_of_chain(heading)..end) };
+        (is_from_top || is_last).then(report)
+    }
+
+    /// Returns whether the function that caught an exception has raised the next one itself, and so passes it on.
+    fn is_raised_by_handler(&self, heading: usize, last_frame: usize) -> bool {
+        let is_place = |line: &&str| line.starts_with("  File \"");
+        let Some(place) = self.lines[..=last_frame].iter().rposition(is_place) else { return true };
+        let earlier = self.lines[..heading].iter().rposition(|line| line.contains(PYTHON)).unwrap_or(heading);
+        let handler = self.lines[earlier..heading].iter().copied().find(is_place);
+        let function = |line: &'a str| (line.split(", line ").next(), line.rsplit(", in ").next());
+        let source = &self.lines[place + 1..=last_frame];
+        // A log may lack the first traceback or the source.
+        handler.is_none_or(|handler| function(handler) == function(self.lines[place]))
+            && (source.is_empty() || source.iter().any(|line| line.trim_start().starts_with("raise")))
     }
 
     /// Reads an `ExceptionGroup` at the end of the log. One mistake among its exceptions outweighs lost connections.

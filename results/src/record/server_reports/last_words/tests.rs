@@ -20,6 +20,15 @@ fn reports() -> Vec<(i32, String, &'static str, bool)> {
             "{PYTHON_INNER}ConnectionRefusedError: [Errno 111]\n\n\
              During handling of the above exception, another exception occurred:\n\n{PYTHON_TOP}{last}"
         )
+        .replace(
+            "<module>\n    connect()",
+            "<module>\n    job()\n  File \"/app/w.py\", line 6, in job\n    raise error",
+        )
+    };
+    let emitted = |file: &str| {
+        format!(
+            "{NODE_TOP}Error: No pong\n    at Heart.beat ({file}:4:2)\nEmitted 'error' event on Model instance at:{NODE_END}"
+        )
     };
     let java = |first: &str, cause: &str| format!("{first}\n\tat a.W.main(W.java:5)\n{cause}\n\t... 3 more");
     let group = |members: &[&str]| {
@@ -42,6 +51,13 @@ fn reports() -> Vec<(i32, String, &'static str, bool)> {
         )
     };
     vec![
+        (1, chain("RuntimeError: giving up"), "RuntimeError", true),
+        (1, chain("LockError: not owned").replace("6, in job", "6, in release"), "LockError", false),
+        (1, chain("RuntimeError: release unlocked lock").replace("raise error", "lock.release()"), "RuntimeError", false),
+        (1, format!("{PYTHON_TOP}pika.exceptions.AMQPHeartbeatTimeout: No activity"), "pika", true),
+        (1, emitted("/app/node_modules/amqplib/lib/connection.js"), "Error: No pong", true),
+        (1, emitted("/app/node_modules/amqplib/lib/codec.js"), "Error: No pong", false),
+        (1, emitted("/app/connection.js"), "Error: No pong", false),
         (1, group(&["ConnectionResetError: by peer"]), "ConnectionResetError", true),
         (1, group(&["ConnectionResetError: by peer", "KeyError: 'x'"]), "KeyError", false),
         (1, format!("panic: no such job{GO_STACK}\nexit status 2"), "panic: no such", false),

@@ -1,9 +1,21 @@
-//! Tells an error about an unavailable peer from a mistake in the code, by its words.
+//! Tells an error about an unavailable peer from a mistake in the code, by its type, its place and its words.
 //!
 //! A bug that a fault provokes often mentions a connection or a timeout too, so single words do not count.
 
-use crate::record::server_reports::logs::{MISTAKES, RUST};
-
+/// What stands between the thread and the place of a panic.
+pub(super) const RUST: &str = " panicked at ";
+/// Python's exceptions that show a mistake in the code, caught or not.
+pub(super) const MISTAKES: [&str; 9] = [
+    "AssertionError",
+    "AttributeError",
+    "IndexError",
+    "KeyError",
+    "NameError",
+    "RecursionError",
+    "TypeError",
+    "UnboundLocalError",
+    "ZeroDivisionError",
+];
 /// Errors that show a mistake in the code, beside those of Python.
 const MISTAKES_OF_OTHERS: [&str; 15] = [
     "runtime error: ",
@@ -24,6 +36,9 @@ const MISTAKES_OF_OTHERS: [&str; 15] = [
 ];
 /// The `fetch` of Node.js reports a lost connection with these.
 const NO_MISTAKES: [&str; 2] = ["TypeError: fetch failed", "TypeError: terminated"];
+/// The type of a connection error has one of these in its name.
+const TYPES: [&str; 8] =
+    ["Connection", "Disconnect", "Heartbeat", "Network", "Socket", "Timeout", "Transport", "Unavailable"];
 /// One of these, followed by one of [`ENDINGS`], is a connection error.
 const LINKS: [&str; 4] = ["connection", "connect", "socket", "stream"];
 const ENDINGS: &str = "refused,reset,aborted,closed,lost,broken,dropped,terminated,ended,failed,failure,error,exception,\
@@ -54,8 +69,27 @@ pub(super) fn names_mistake(message: &str) -> bool {
     (has_any(&MISTAKES) || has_any(&MISTAKES_OF_OTHERS)) && !has_any(&NO_MISTAKES)
 }
 
+/// Returns whether the name of an exception's type, as in `AMQPHeartbeatTimeout: …`, says that a peer was unavailable.
+pub(super) fn has_type_of_connection_error(message: &str) -> bool {
+    let name = message.split(": ").next().unwrap_or_default();
+    let name = name.rsplit(['.', ':', ' ']).next().unwrap_or_default();
+    let is_type = ["Error", "Exception", "Timeout"].iter().any(|end| name.ends_with(end));
+    is_type && TYPES.iter().any(|word| name.contains(word))
+}
+
+/// Returns whether the line that names an exception reports an unavailable peer, and no mistake.
+pub(super) fn is_lost_connection(message: &str) -> bool {
+    !names_mistake(message) && (has_type_of_connection_error(message) || names_lost_connection(message))
+}
+
+/// Returns whether a frame is in the part of a library that keeps its connections.
+pub(super) fn names_link_module(frame: &str) -> bool {
+    let file = frame.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
+    LINKS.iter().chain(&["heartbeat", "transport", "node:net"]).any(|name| file.contains(name))
+}
+
 /// Returns whether an error or one of its causes says that a peer was unavailable.
-pub(super) fn names_lost_connection(text: &str) -> bool {
+pub(crate) fn names_lost_connection(text: &str) -> bool {
     text.lines().any(|line| {
         // Rust names the thread first, which may be `connection-3`.
         let message = line.split_once(RUST).map_or(line, |(_, message)| message);

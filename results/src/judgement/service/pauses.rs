@@ -1,9 +1,8 @@
-//! Decides whether failures of one kind prove an outage in a pause between them in which other operations succeeded.
+//! Decides whether failures of one part prove an outage in a pause between them in which other requests succeeded.
 
-use super::Run;
-use super::requests::{Kind, success_times};
+use super::{Part, ServiceRecord, success_times};
 
-/// What happened beside the requests of one kind. All times are in order.
+/// What happened beside the requests of one part, at its node. All times are in order.
 pub(super) struct Pauses {
     /// When the other operations succeeded.
     successes: Vec<u64>,
@@ -15,11 +14,11 @@ pub(super) struct Pauses {
 }
 
 impl Pauses {
-    pub(super) fn of(run: &Run<'_>, kind: Kind, short: u64) -> Self {
-        let mut others = run.requests.of_kind(Kind::Any);
-        others.retain(|request| kind != Kind::Any && request.kind != Some(kind));
-        let failures = others.iter().filter(|it| !it.is_served || it.to - it.from > short);
-        let healings = run.log.attempts.iter().filter_map(|attempt| attempt.heal.as_ref());
+    pub(super) fn of(record: &ServiceRecord<'_>, part: Part<'_>, short: u64) -> Self {
+        let mut others = record.of_part(Part { node: part.node, ..Part::default() });
+        others.retain(|request| !part.contains(request));
+        let failures = others.iter().filter(|it| !it.is_served() || it.latency() > short);
+        let healings = record.log.attempts.iter().filter_map(|attempt| attempt.heal.as_ref());
         let mut healings = Vec::from_iter(healings.map(|heal| heal.time));
         healings.sort_unstable();
         let failures = failures.map(|request| request.from).collect();

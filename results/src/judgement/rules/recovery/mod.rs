@@ -1,4 +1,18 @@
 //! A system must serve again once all faults are healed.
+//!
+//! The engine records what it awaited, for how long, and what it saw. Only this module concludes.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `waits` | **start here**: what each kind of wait shows |
+//! | `parts` | whether each operation and address works as it did before the faults |
+//! | `calls` | the calls of a library that never returned |
+//! | `unseen` | the parts about which a run claims nothing, because it saw them neither work nor fail |
+
+pub(crate) mod calls;
+pub(crate) mod parts;
+pub(crate) mod unseen;
+pub(crate) mod waits;
 
 use std::collections::BTreeMap;
 
@@ -11,21 +25,41 @@ use crate::record::final_wait::FinalWaitEvent;
 use crate::record::nemesis::events::phase;
 use crate::record::nemesis::{Mark, NemesisLog, Outcome};
 use crate::record::parts::{StuckPart, StuckPartEvent};
+use crate::record::recovery_wait::{ClientsSeen, OpenCall, PartSeen, RecoveryWait};
 use crate::record::run_results::RunResults;
 use crate::text::stable::stable;
+use parts::Standing;
 
-/// Reads the result of the recovery phase from the history. A later event has the result for a further part, and
-/// cannot undo a failure.
+/// Concludes from the waits of a run. A later wait was for a further part, and cannot undo a failure.
 pub(crate) fn recorded(log: &NemesisLog) -> Recovery {
-    let read = |mark: &Mark| {
-        // Stormglass always records the event in this shape.
-        serde_json::to_value(&mark.value).and_then(serde_json::from_value).unwrap_or_else(|_| Recovery {
-            reason: "the recovery event is unreadable".to_owned(),
-            ..Recovery::default()
-        })
+    let conclude = |mark: &Mark| match RecoveryWait::of(mark) {
+        Some(wait) => wait.conclusion(log),
+        // Version 0.5 and earlier recorded only their conclusion.
+        None => serde_json::to_value(&mark.value).and_then(serde_json::from_value).unwrap_or_else(|_| {
+            Recovery { reason: "the recovery event is unreadable".to_owned(), ..Recovery::default() }
+        }),
     };
-    let all = log.marks_of::<Recovery>().map(read);
+    let all = log.marks_of::<Recovery>().map(conclude);
     all.max_by_key(|recovery| recovery.recovered == Some(false)).unwrap_or_default()
+}
+
+/// What alone has not recovered, although every client gets answers.
+pub(crate) enum Unrecovered {
+    Part(Box<PartSeen>),
+    Call(OpenCall),
+}
+
+impl Unrecovered {
+    pub(crate) fn of(log: &NemesisLog) -> Option<Self> {
+        let seen = ClientsSeen::of(log).filter(ClientsSeen::are_served)?;
+        let part = parts::worst(seen.parts.as_deref().unwrap_or_default());
+        match part.filter(|part| part.standing() == Standing::Broken) {
+            Some(part) => Some(Unrecovered::Part(Box::new(part.clone()))),
+            None => {
+                calls::forgotten(&seen.open_calls, log).first().map(|call| Unrecovered::Call((*call).clone()))
+            }
+        }
+    }
 }
 
 /// Returns the failure of a system that did not serve after healing. `has_crashed` says that an exit has no excuse.
@@ -45,6 +79,9 @@ pub(crate) fn failure(
             ("a worker takes no jobs".to_owned(), String::new())
         }
         _ if stuck.is_some() => ("a client stays broken".to_owned(), String::new()),
+        _ if matches!(Unrecovered::of(log), Some(Unrecovered::Call(_))) => {
+            ("a call never returns".to_owned(), String::new())
+        }
         _ if FinalWaitEvent::of(log).is_some_and(|wait| wait.delivery_stopped) => {
             ("delivery stopped".to_owned(), String::new())
         }

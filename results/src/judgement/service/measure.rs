@@ -96,6 +96,11 @@ impl ProgressRules {
         !self.is_declared_read(f) && (is_own_txn || self.measure.is_attempt(f, request))
     }
 
+    /// Returns whether the operation waits for other clients by design.
+    pub(crate) fn is_blocking(&self, f: &str) -> bool {
+        ["acquire", "watch", "leader"].contains(&f) || self.declared.blocking.iter().any(|name| name == f)
+    }
+
     fn is_declared_read(&self, f: &str) -> bool {
         self.declared.read_only.iter().any(|name| name == f)
     }

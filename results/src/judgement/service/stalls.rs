@@ -10,14 +10,14 @@ const NEGLIGIBLE_PART: u64 = 10;
 const MAX_NEGLIGIBLE: u64 = 100_000_000;
 
 /// Disjoint intervals in order.
-pub(super) struct Stalls(Vec<(u64, u64)>);
+pub(crate) struct Stalls(Vec<(u64, u64)>);
 
 impl Stalls {
     /// Returns the stalls that matter for a limit of this many ns.
     ///
     /// Each stall counts for twice its length. The harness also carries the packets of local servers, and TCP then
     /// waits up to as long again before it repeats one.
-    pub(super) fn of(log: &NemesisLog, limit: u64) -> Self {
+    pub(crate) fn of(log: &NemesisLog, limit: u64) -> Self {
         let negligible = MAX_NEGLIGIBLE.min(limit / NEGLIGIBLE_PART);
         let mut spans = Vec::from_iter(StallEvent::spans(log).filter(|(from, to)| to - from > negligible));
         cold::sort_by_key(&mut spans, |(from, _)| *from);
@@ -33,7 +33,7 @@ impl Stalls {
     }
 
     /// Returns the length of the interval without its stalls.
-    pub(super) fn remainder(&self, from: u64, to: u64) -> u64 {
+    pub(crate) fn remainder(&self, from: u64, to: u64) -> u64 {
         let later = &self.0[self.0.partition_point(|(_, end)| *end <= from)..];
         let overlapping = later.iter().take_while(|(start, _)| *start < to);
         let stalled: u64 = overlapping.map(|(start, end)| to.min(*end) - from.max(*start)).sum();

@@ -1,0 +1,118 @@
+//! A run passes only if each operation, address and client program is seen to work after the faults.
+
+use serde_json::json;
+
+use super::{assert_says, run};
+use crate::program::{Ended, TestDir, schedule};
+use crate::verdicts::dir_with_redis;
+
+const TARGET: &str = r#"
+workloads = ["set"]
+options = { flaw = "none" }
+role.db.target = "redis"
+
+[role.api]
+command = "python3"
+args = ["-S", "{{ here }}/api.py", "{{ roles.db.address }}", "{{ node.client_ip }}", "{{ node.name }}", "{{ opt.flaw }}"]
+port = 8000
+count = 2
+
+[client]
+role = "api"
+protocol = "http"
+add = { path = "/{{ element }}", fail = [503] }
+elements = { path = "/", value = "json" }
+"#;
+/// A timeout must not stand in for the flaw, even on a busy machine.
+const LOAD: &str = "--schedule kill.json -t 4s -r 100 -c 2 --min-operations 150 --op-timeout 10s";
+/// For the runs that must wait in vain.
+const SHORT_LIMIT: &str = "--recovery-limit 3s";
+
+/// Returns a directory whose schedule kills `node`, after enough requests to know the system.
+fn project(node: &str) -> Option<TestDir> {
+    let dir = dir_with_redis()?;
+    let kill = json!({"class": "kill", "aim": "one", "nodes": [node]});
+    dir.file("kill.json", &schedule(&[json!({"id": 0, "at_ms": 2500, "for_ms": 800, "fault": kill})]));
+    dir.file("target.toml", TARGET);
+    dir.file("api.py", include_str!("claims_api.py"));
+    dir.file("client.py", include_str!("claims_client.py"));
+    dir.file("stormglass.py", include_str!("../../../../targets/helpers/python/stormglass.py"));
+    Some(dir)
+}
+
+fn api(flaw: &str, flags: &str) -> Option<(TestDir, Ended)> {
+    let dir = project("db-1")?;
+    let ended = run(&dir, &format!("target.toml --opt flaw={flaw} {LOAD} {flags}"));
+    Some((dir, ended))
+}
+
+fn library(flaw: &str, flags: &str) -> Option<(TestDir, Ended)> {
+    let dir = project("n1")?;
+    let load = LOAD.replace(" --op-timeout 10s", "");
+    let ended = run(
+        &dir,
+        &format!("redis -n 1 -w set --client 'env FLAW={flaw} python3 -S client.py' {load} {flags}"),
+    );
+    Some((dir, ended))
+}
+
+#[test]
+fn an_api_node_that_refuses_changes_beside_its_peer_has_not_recovered() {
+    let Some((dir, ended)) = api("one-node", SHORT_LIMIT) else { return };
+    assert_says(&ended.with_code(3), "changes at api-2 keep failing");
+    let claims = dir.json("results.json")["claims"].clone();
+    assert!(
+        claims.as_array().unwrap().iter().any(|it| it["claim"] == "recovered" && it["status"] == "broken")
+    );
+    assert_eq!(super::execute(&dir, "check runs/latest --json").with_code(3).json()["claims"], claims);
+}
+
+#[test]
+fn a_pool_that_stays_half_broken_has_not_recovered() {
+    let Some((_dir, ended)) = api("pool", SHORT_LIMIT) else { return };
+    assert_says(&ended.with_code(3), "before the faults");
+}
+
+#[test]
+fn steady_errors_and_a_standby_that_takes_over_pass() {
+    for flaw in ["steady-errors", "standby"] {
+        let Some((_dir, ended)) = api(flaw, "") else { return };
+        let _ = ended.with_code(0);
+    }
+}
+
+#[test]
+fn a_client_logs_in_again_when_its_session_has_ended() {
+    for (status, setting) in [(403, ""), (302, ""), (400, "logged_out = \"'log in' in text\"")] {
+        let Some(dir) = project("api-1") else { return };
+        let target = TARGET.replace("count = 2", "");
+        dir.file("target.toml", &format!("{target}login = {{ post = '/login' }}\n{setting}"));
+        let flags = format!("target.toml --opt flaw=ends-{status} --schedule kill.json -t 4s -r 30 -c 2");
+        let _ = run(&dir, &format!("{flags} --min-operations 60")).with_code(0);
+    }
+}
+
+#[test]
+fn a_client_program_may_exit_on_a_lost_connection_but_must_not_crash() {
+    let Some((dir, ended)) = library("crashes", "") else { return };
+    assert_says(&ended.with_code(2), "the client program crashed");
+    let fingerprint = &dir.json("results.json")["failures"][0]["fingerprint"];
+    assert!(fingerprint.as_str().unwrap().contains("TypeError"), "{fingerprint}");
+    let Some((_dir, ended)) = library("exits", "") else { return };
+    assert_says(&ended.with_code(0), "on a connection error");
+}
+
+#[test]
+fn a_call_that_never_returns_fails_the_run() {
+    let Some((dir, ended)) = library("forgets", SHORT_LIMIT) else { return };
+    assert_says(&ended.with_code(3), "1 call of the client library never returned");
+    assert_eq!(dir.json("results.json")["failures"][0]["fingerprint"], "not-recovered: a call never returns");
+}
+
+#[test]
+fn an_assertion_is_excused_only_if_it_stops_failing() {
+    let Some((_dir, ended)) = library("asserts-for-ever", SHORT_LIMIT) else { return };
+    assert_says(&ended.with_code(1), "the order was free");
+    let Some((_dir, ended)) = library("asserts-in-fault", "") else { return };
+    assert_says(&ended.with_code(0), "does not count");
+}

@@ -1,0 +1,67 @@
+"""An API that keeps a set in Redis: claims_api.py DB HOST NODE FLAW. The flaw begins when Redis was unavailable."""
+
+import itertools
+import socket
+import sys
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+DB, HOST, NODE, FLAW = sys.argv[1:]
+SESSION = f"session=s{time.time_ns()}"
+requests = itertools.count()
+has_lost_db = False
+
+
+def ask(command):
+    global has_lost_db
+    host, port = DB.rsplit(":", 1)
+    try:
+        with socket.create_connection((host, int(port)), timeout=2) as connection:
+            connection.sendall(f"{command}\r\nQUIT\r\n".encode())
+            lines = connection.makefile().read().split()
+        if lines[-1:] != ["+OK"] or lines[0].startswith("-"):
+            raise OSError("no answer")
+    except OSError:
+        has_lost_db = True
+        raise
+    return [int(line) for line in lines if line.isdigit()]
+
+
+def refuses(is_change):
+    number = next(requests)
+    if FLAW == "steady-errors":
+        return number % 10 == 9
+    if FLAW == "standby":
+        return is_change and (NODE == "api-1") == has_lost_db
+    flaws = {"one-node": is_change and NODE == "api-2", "pool": number % 2 == 0}
+    return has_lost_db and flaws.get(FLAW, False)
+
+
+class Handler(BaseHTTPRequestHandler):
+    def reply(self, status, body="", **headers):
+        self.send_response(status)
+        for name, value in {"Content-Length": len(body), **headers}.items():
+            self.send_header(name.replace("_", "-"), value)
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+    def answer(self, command, is_change):
+        if self.path == "/login":
+            return self.reply(200, Set_Cookie=SESSION)
+        if FLAW.startswith("ends-") and self.headers["Cookie"] != SESSION:
+            return self.reply(int(FLAW[5:]), "please log in", Location="/login?next=/")
+        try:
+            # A standby, too, notices that Redis is gone.
+            ask("SCARD orders")
+            return self.reply(503) if refuses(is_change) else self.reply(200, str(ask(command)))
+        except OSError:
+            return self.reply(500)
+
+    def do_GET(self):
+        self.answer("SMEMBERS orders", is_change=False)
+
+    def do_POST(self):
+        self.answer(f"SADD orders {self.path[1:]}", is_change=True)
+
+
+ThreadingHTTPServer((HOST, 8000), Handler).serve_forever()

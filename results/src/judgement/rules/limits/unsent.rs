@@ -1,0 +1,106 @@
+//! Finds the requests that were due while a frozen server kept every client waiting.
+//!
+//! A client that waits sends nothing else, so a few slow requests stand for all that users would have sent. Requests
+//! that are slow each by itself also keep the clients busy, but that queue is ours, and they do not end together.
+
+use checkers::internal::cold;
+
+use super::Run;
+use crate::judgement::service::{Request, SECOND};
+
+/// Answers arrive together if they are at most this part of their wait apart.
+const TOGETHER: u64 = 50;
+/// Bounds the memory if the server was frozen nearly all the time.
+const MAX_UNSENT: usize = 1 << 20;
+
+/// A request that no client was free to send. Times are in ns.
+pub(super) struct Unsent {
+    pub(super) due: u64,
+    pub(super) answered: u64,
+    /// The index of a request that waited in its place.
+    pub(super) witness: usize,
+}
+
+/// A time in which every client of the service, or of one node, waited.
+struct Freeze {
+    from: u64,
+    to: u64,
+    /// When the server answered again.
+    answered: u64,
+    witness: usize,
+}
+
+/// `sent` are the requests of the load, in order.
+pub(super) fn of(run: &Run<'_>, sent: &[Request<'_>]) -> Vec<Unsent> {
+    // At full speed, nothing is due.
+    let Some(rate) = run.plan.rate.filter(|rate| *rate > 0.0) else { return Vec::new() };
+    let clients = run.plan.concurrency.unwrap_or(0) as usize;
+    let span = sent.first().zip(sent.last()).map_or(0, |(first, last)| last.from - first.from);
+    let of_all = freezes(run, sent, clients, |_| true);
+    let frozen: u64 = of_all.iter().map(|freeze| freeze.to - freeze.from).sum();
+    // A workload or too few clients can keep the load below its rate.
+    let usual_interval = span.saturating_sub(frozen) / sent.len().max(1) as u64;
+    let interval = usual_interval.max((SECOND as f64 / rate) as u64).max(1);
+    let mut unsent = Vec::new();
+    let mut add = |freeze: &Freeze, interval: u64, counted: &[Freeze]| {
+        let Freeze { from, to, answered, witness } = *freeze;
+        let is_counted = |due: &u64| {
+            counted.get(counted.partition_point(|it| it.to <= *due)).is_some_and(|it| it.from <= *due)
+        };
+        let times =
+            (from.saturating_add(interval)..to).step_by(interval as usize).take(MAX_UNSENT - unsent.len());
+        unsent.extend(times.filter(|due| !is_counted(due)).map(|due| Unsent { due, answered, witness }));
+    };
+    of_all.iter().for_each(|freeze| add(freeze, interval, &[]));
+    // Our other clients take over the requests of a frozen node, but its users cannot. A database's client may.
+    let nodes = run.plan.roles.first().filter(|role| role.is_own).map_or(0, |role| role.nodes.len());
+    for node in (0..nodes).filter(|_| nodes > 1) {
+        let its_clients = (node..clients).step_by(nodes).count();
+        for freeze in freezes(run, sent, its_clients, |request| request.client as usize % nodes == node) {
+            add(&freeze, interval.saturating_mul(nodes as u64), &of_all);
+        }
+    }
+    unsent
+}
+
+/// Returns the times in which all of these clients waited. One alone cannot tell a freeze from a slow request.
+fn freezes(
+    run: &Run<'_>,
+    sent: &[Request<'_>],
+    clients: usize,
+    is_theirs: impl Fn(&Request<'_>) -> bool,
+) -> Vec<Freeze> {
+    if clients < 2 {
+        return Vec::new();
+    }
+    let longest_wait = run.plan.op_timeout_ms.map_or(u64::MAX, |ms| ms.saturating_mul(1_000_000));
+    // An error is an answer too, unless it is a timeout. A client program's comes a little early.
+    let is_answered = |it: &&Request<'_>| it.is_served() || it.latency() < longest_wait / 10 * 7;
+    let answered = run.service.requests().iter().filter(|it| is_theirs(it)).filter(is_answered);
+    let mut answers = Vec::from_iter(answered.map(|request| request.to));
+    answers.sort_unstable();
+    let mut waiting: Vec<usize> = Vec::new();
+    let mut freezes = Vec::new();
+    for (index, request) in sent.iter().enumerate().filter(|(_, request)| is_theirs(request)) {
+        waiting.retain(|other| sent[*other].to > request.from);
+        waiting.push(index);
+        if waiting.len() < clients {
+            continue;
+        }
+        let to = waiting.iter().map(|it| sent[*it].to).min().unwrap_or(request.to);
+        let next_answer = answers.get(answers.partition_point(|time| *time < to)).copied();
+        let answered = next_answer.unwrap_or(to).min(request.from.saturating_add(longest_wait)).max(to);
+        let tolerance =
+            ((request.from - sent[waiting[0]].from) / 2).max((answered - request.from) / TOGETHER);
+        let mut held = waiting.clone();
+        held.retain(|it| {
+            let Request { is_timed, is_blocking, to, .. } = sent[*it];
+            is_timed && !is_blocking && to <= answered.saturating_add(tolerance.min(answered - request.from))
+        });
+        if held.len() >= (clients / 2).max(2) {
+            cold::sort_by_key(&mut held, |it| sent[*it].latency());
+            freezes.push(Freeze { from: request.from, to, answered, witness: held[held.len() - 1] });
+        }
+    }
+    freezes
+}

@@ -1,0 +1,161 @@
+use checkers::{Event, EventType, Process, Value};
+use model::answer::ErrorCause;
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::json;
+
+use super::*;
+use crate::judgement::service::measure::ProgressRules;
+use crate::record::nemesis::events::OperationsEvent;
+
+const MS: u64 = 1_000_000;
+const FAULT: std::ops::Range<u64> = 4_000..6_000;
+const LIMIT: u64 = 20_000;
+const DOWN: Option<&str> = Some("HTTP 503");
+
+/// A request, with a number below 100 that is drawn for it.
+struct Turn {
+    is_after_fault: bool,
+    address: usize,
+    f: &'static str,
+    luck: u32,
+}
+
+fn nemesis(shares: &mut Shares, ms: u64, f: &str, value: serde_json::Value) {
+    let value: Value = serde_json::from_value(value).unwrap();
+    shares.note(&Event::new(ms * MS, Process::NEMESIS, EventType::Info, f, value));
+}
+
+/// Sends 50 requests a second as a run does. Returns the worst part, and for how many ms it asked after healing.
+fn run(seed: u64, error: &dyn Fn(&Turn) -> Option<&'static str>) -> (Option<PartSeen>, u64) {
+    let rules = ProgressRules::new(OperationsEvent { custom: true, ..OperationsEvent::default() });
+    let mut shares = Shares::new(rules, vec!["api-1".to_owned(), "api-2".to_owned()], 4, 2_000 * MS);
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    nemesis(&mut shares, 0, "phase", json!({"phase": "load"}));
+    let mut ms = 0;
+    while ms <= FAULT.end
+        || ms < FAULT.end + LIMIT && (ms % 200 > 0 || shares.is_open(Demands::Streak, &[], ms * MS))
+    {
+        if ms == FAULT.start || ms == FAULT.end {
+            let action = if ms == FAULT.start { "install" } else { "heal" };
+            nemesis(&mut shares, ms, "kill", json!({"id": 1, "action": action}));
+        }
+        let client = rng.random_range(0..4);
+        let f = ["read", "read", "write", "write", "order"][rng.random_range(0..5)];
+        let turn =
+            Turn { is_after_fault: ms >= FAULT.end, address: client % 2, f, luck: rng.random_range(0..100) };
+        let error = if FAULT.contains(&ms) { DOWN } else { error(&turn) };
+        let event =
+            |ms: u64, status| Event::new(ms * MS, Process::client(client as u64).unwrap(), status, f, 1);
+        shares.note(&event(ms + 1, EventType::Invoke));
+        let extra = error.map(|error| ErrorCause::Unserved.error(error).into_fields());
+        shares.note(&Event {
+            extra,
+            ..event(ms + 2, if error.is_some() { EventType::Fail } else { EventType::Ok })
+        });
+        ms += 20;
+    }
+    (worst(&shares.parts(&[], ms * MS)).cloned(), ms - FAULT.end)
+}
+
+#[track_caller]
+fn assert_stands(standing: Standing, name: &str, error: impl Fn(&Turn) -> Option<&'static str>) {
+    for seed in 0..10 {
+        let part = run(seed, &error).0.unwrap_or_else(|| panic!("seed {seed} passes"));
+        assert_eq!(part.standing(), standing, "seed {seed}: {part:?}");
+        assert!(part.name().contains(name), "seed {seed}: {part:?}");
+    }
+}
+
+#[track_caller]
+fn assert_passes(error: impl Fn(&Turn) -> Option<&'static str>) {
+    for seed in 0..20 {
+        assert_eq!(run(seed, &error).0, None, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_part_that_stays_broken_is_named() {
+    let broken = |name, is_hit: fn(&Turn) -> bool| {
+        assert_stands(Standing::Broken, name, |it| DOWN.filter(|_| it.is_after_fault && is_hit(it)));
+    };
+    broken("`order` requests", |it| it.f == "order");
+    broken("`read` requests", |it| it.f == "read");
+    broken("changes at api-2", |it| it.f != "read" && it.address == 1);
+    broken("`order` requests at api-2", |it| it.f == "order" && it.address == 1);
+    broken("", |it| it.luck < 80);
+    broken("", |it| it.luck < 15);
+}
+
+#[test]
+fn steady_errors_and_rate_limits_pass() {
+    for share in [1, 5, 30, 70] {
+        assert_passes(|it| DOWN.filter(|_| it.luck < share));
+    }
+    assert_passes(|it| Some("429 Too Many Requests").filter(|_| it.is_after_fault && it.luck < 60));
+}
+
+#[test]
+fn a_standby_may_take_the_place_of_the_primary_but_someone_must() {
+    assert_passes(|it| DOWN.filter(|_| it.f != "read" && it.is_after_fault == (it.address == 0)));
+    let no_successor = |it: &Turn| DOWN.filter(|_| it.f != "read" && (it.is_after_fault || it.address == 1));
+    assert_stands(Standing::Broken, "", no_successor);
+}
+
+#[test]
+fn a_refusal_is_an_answer_and_an_unmarked_one_accuses_nobody() {
+    let orders = |error| move |it: &Turn| Some(error).filter(|_| it.is_after_fault && it.f == "order");
+    assert_passes(orders("Request failed with status code 409"));
+    assert_stands(Standing::Unmarked, "`order`", orders("sold out"));
+    assert_stands(Standing::Broken, "`order`", orders("connection reset by peer"));
+}
+
+#[test]
+fn an_operation_that_never_succeeded_is_not_claimed() {
+    assert_passes(|it| DOWN.filter(|_| it.f == "order"));
+}
+
+#[test]
+fn a_healthy_system_is_not_asked_for_long() {
+    let (part, waited) = run(1, &|_| None);
+    assert!(part.is_none() && waited < LIMIT / 4, "{part:?} {waited}");
+}
+
+#[test]
+fn a_part_with_few_requests_is_compared_with_the_whole_service() {
+    let counts = |served, failed| Counts { served, failed, ..Counts::default() };
+    for (service, since_healing, lately, is_broken) in [
+        (counts(10, 0), counts(0, 39), counts(0, 20), true),
+        (counts(45, 0), counts(0, 4), counts(0, 2), true),
+        (counts(45, 0), counts(0, 2), counts(0, 1), false),
+        (counts(45, 0), counts(4, 4), counts(4, 0), false),
+        (counts(30, 15), counts(2, 4), counts(1, 2), false),
+    ] {
+        let part = PartSeen {
+            before_faults: counts(1, 0),
+            before_healing: counts(1, 9),
+            service_before_faults: service,
+            since_healing,
+            lately,
+            is_asked: true,
+            ..PartSeen::default()
+        };
+        assert_eq!(part.standing() == Standing::Broken, is_broken, "{part:?}");
+    }
+}
+
+#[test]
+fn frequent_failures_do_not_pass_for_lack_of_requests_before_the_faults() {
+    let counts = |served, failed| Counts { served, failed, ..Counts::default() };
+    let part = PartSeen {
+        before_faults: counts(5, 0),
+        service_before_faults: counts(5, 0),
+        before_healing: counts(55, 63),
+        since_healing: counts(45, 42),
+        lately: counts(24, 20),
+        relapses: counts(45, 42),
+        is_asked: true,
+        ..PartSeen::default()
+    };
+    assert_eq!(part.standing(), Standing::NoBaseline);
+}

@@ -1,0 +1,154 @@
+//! Says what one wait for a recovery shows.
+
+use super::parts::Standing;
+use super::{calls, parts};
+use crate::record::check_results::Recovery;
+use crate::record::nemesis::NemesisLog;
+use crate::record::recovery_wait::{
+    ClientsSeen, DamagedServer, RecoveryEvent, RecoveryWait, ServersDown, Sought, Undelivered,
+};
+
+impl RecoveryWait {
+    /// Returns what the wait shows. `log` matters only if calls were still open.
+    pub fn conclusion(&self, log: &NemesisLog) -> Recovery {
+        let (recovered, reason) = match &self.awaited {
+            Sought::Clients(seen) => return seen.conclusion(self.seconds, log),
+            Sought::Nodes(None) => (Some(true), "every server is ready".to_owned()),
+            Sought::Nodes(Some(lack)) => (Some(false), lack.clone()),
+            Sought::FirstStart(lack) => {
+                (Some(false), format!("no client could begin after the fault at the first start: {lack}"))
+            }
+            Sought::Part(part) => (Some(false), part.reason()),
+            Sought::Upgrade(upgrade) => (Some(false), upgrade.reason()),
+            Sought::Element(Undelivered { has_backlog: true }) => {
+                (None, "the queue was still delivering older elements; raise --recovery-limit".to_owned())
+            }
+            Sought::Element(_) => (
+                Some(false),
+                "delivery stopped: no element that was sent after healing was delivered".to_owned(),
+            ),
+            Sought::Job(Undelivered { has_backlog: true }) => (
+                None,
+                "the workers were still running older jobs; lower --rate or raise --recovery-limit"
+                    .to_owned(),
+            ),
+            Sought::Job(_) => (
+                Some(false),
+                "delivery stopped: no job that was submitted after healing was started".to_owned(),
+            ),
+        };
+        Recovery { recovered, seconds: self.seconds, reason }
+    }
+
+    /// Returns the event that records the wait.
+    pub fn into_event(self, log: &NemesisLog) -> RecoveryEvent {
+        RecoveryEvent { conclusion: self.conclusion(log), seen: self }
+    }
+}
+
+impl ClientsSeen {
+    /// Returns whether every client gets answers, changes included. The final phase of a run needs no more.
+    pub fn are_served(&self) -> bool {
+        self.served_after.is_some() && !self.refuses_changes
+    }
+
+    /// Returns whether the run would be judged as not recovered, unless a longer wait changes what it sees.
+    pub fn has_broken_part(&self, log: &NemesisLog) -> bool {
+        let is_broken = self.parts.iter().flatten().any(|part| part.standing() == Standing::Broken);
+        is_broken || !calls::forgotten(&self.open_calls, log).is_empty()
+    }
+
+    fn conclusion(&self, waited: Option<f64>, log: &NemesisLog) -> Recovery {
+        let ClientsSeen { clients, unserved, unasked, down, .. } = self;
+        let (recovered, reason) = match self.are_served() {
+            true if let Some((recovered, reason)) = self.doubt(log) => (recovered, reason),
+            true => {
+                return Recovery {
+                    recovered: Some(true),
+                    seconds: self.served_after,
+                    reason: self.success(),
+                };
+            }
+            false if down.is_excuse() => (None, down.describe()),
+            false if self.refuses_changes => (Some(false), "reads succeeded, but no change did".to_owned()),
+            false if *unserved == 0 => {
+                (None, format!("{unasked} of {clients} clients had no operation to try"))
+            }
+            false if self.needs_one => (Some(false), "no client had an ok operation".to_owned()),
+            false => {
+                let cause = down.error.as_ref().map(|error| format!(". {error}")).unwrap_or_default();
+                (Some(false), format!("{unserved} of {clients} clients had no ok operation{cause}"))
+            }
+        };
+        Recovery { recovered, seconds: waited, reason }
+    }
+
+    /// Returns what speaks against a recovery, although every client was served.
+    fn doubt(&self, log: &NemesisLog) -> Option<(Option<bool>, String)> {
+        let part = parts::worst(self.parts.as_deref().unwrap_or_default());
+        let is_broken = part.is_some_and(|part| part.standing() == Standing::Broken);
+        // The data of a damaged server may be missing for good.
+        if is_broken && self.down.damaged.is_empty() {
+            return Some((Some(false), part?.reason()));
+        }
+        match calls::reason(&self.open_calls, log) {
+            Some(reason) => Some((Some(false), reason)),
+            None => Some((None, part.filter(|_| self.down.damaged.is_empty())?.reason())),
+        }
+    }
+
+    fn success(&self) -> String {
+        if self.needs_one {
+            "a client was served".to_owned()
+        } else if self.down.damaged.is_empty() {
+            "every client was served".to_owned()
+        } else {
+            format!("{}; the clients of the other nodes were served again", self.down.describe())
+        }
+    }
+}
+
+impl ServersDown {
+    /// Returns whether damaged files explain why the system, or one of its roles, does not work. They do not if a
+    /// majority has its files and one of those servers does not start either.
+    pub fn is_excuse(&self) -> bool {
+        let is_half_of_role = |server: &DamagedServer| {
+            let damaged = self.damaged.iter().filter(|other| server.role.contains(&other.node)).count();
+            damaged > 0 && 2 * damaged >= server.role.len()
+        };
+        let is_half = 2 * self.damaged.len() >= self.nodes || self.damaged.iter().any(is_half_of_role);
+        !self.damaged.is_empty() && (self.error.is_none() || is_half)
+    }
+
+    fn describe(&self) -> String {
+        Vec::from_iter(self.damaged.iter().filter_map(DamagedServer::describe)).join("; ")
+    }
+}
+
+impl DamagedServer {
+    /// Says what became of it.
+    pub fn describe(&self) -> Option<String> {
+        let DamagedServer { node, damage, is_running, .. } = self;
+        let damage = damage.as_ref()?;
+        Some(match is_running {
+            true => format!("{node} runs, but did not become ready after {damage}"),
+            false => format!("{node} does not start because {damage}"),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_files_of_a_minority_do_not_excuse_other_servers() {
+        for (damaged, has_error, expected) in
+            [(0, true, false), (1, true, false), (1, false, true), (2, true, true)]
+        {
+            let damaged = vec![DamagedServer::default(); damaged];
+            let down = ServersDown { nodes: 3, damaged, error: has_error.then(String::new) };
+            assert_eq!(down.is_excuse(), expected, "{down:?}");
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! The one record of service: when each part of a system was served, failed or was not asked.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `answers` | **start here**: the class of an answer |
+//! | `measure` | the operations that count as progress |
+//! | `wording` | the code and the words of an error |
+//! | `guesses` | the errors that look like an application's usual refusals |
+//! | `outages`, `pauses` | the outages of a part, each with two bounds. Limits, the summary and the metrics read them |
+//! | `shares` | the share of successes of each part, before the faults and since. A run keeps it while it goes on |
+//! | `stalls` | the time in which the harness itself did not run |
+//!
+//! The status of an operation is not enough. A `cas` that finds another value fails although it was served, and an
+//! operation that succeeds after seconds was not served meanwhile.
+
+pub(crate) mod answers;
+mod guesses;
+pub(crate) mod measure;
+pub(crate) mod outages;
+mod pauses;
+pub(crate) mod shares;
+pub(crate) mod stalls;
+pub(crate) mod wording;
+
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashSet};
+use std::ops::Range;
+
+use checkers::internal::cold;
+use checkers::{EventRef, EventType, Extra, History, Name};
+
+use crate::record::nemesis::NemesisLog;
+use crate::record::nemesis::events::phase;
+use crate::record::stored_plan::StoredPlan;
+use answers::{Class, Classifier};
+use measure::{ProgressMeasure, ProgressRules};
+
+pub(crate) const SECOND: u64 = 1_000_000_000;
+/// An answer that takes this long counts as delayed.
+pub(crate) const DELAYED: u64 = SECOND;
+
+/// A system can serve one kind of request and refuse the other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Change,
+    Read,
+    /// Clients that hang in reads send no changes, and the reverse. Locks and elections have only this kind.
+    /// So has a refusal, which shows that the system answers, but not that it can change anything.
+    #[default]
+    Any,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Kind; 3] = [Kind::Change, Kind::Read, Kind::Any];
+
+    pub(crate) fn noun(self) -> &'static str {
+        match self {
+            Kind::Change => "change",
+            Kind::Read => "read",
+            Kind::Any => "operation",
+        }
+    }
+}
+
+/// A set of requests that can fail by itself. The default is the whole service.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Part<'h> {
+    pub(crate) kind: Kind,
+    pub(crate) f: Option<&'h str>,
+    pub(crate) node: Option<&'h str>,
+}
+
+impl Part<'_> {
+    pub(crate) fn of_kind(kind: Kind) -> Self {
+        Part { kind, ..Part::default() }
+    }
+
+    pub(crate) fn contains(&self, request: &Request<'_>) -> bool {
+        request.kind.is_some_and(|kind| kind == self.kind || self.kind == Kind::Any)
+            && self.f.is_none_or(|f| request.f.as_str() == f)
+            && self.node.is_none_or(|node| request.node() == Some(node))
+    }
+}
+
+/// A completed operation. Times are in ns.
+#[derive(Clone, Copy)]
+pub(crate) struct Request<'h> {
+    /// The position of the invocation.
+    pub(crate) call: usize,
+    pub(crate) client: u32,
+    pub(crate) f: &'h Name,
+    pub(crate) node: Option<&'h Name>,
+    pub(crate) fields: Option<&'h Extra>,
+    /// It has none if its success does not show that the service works.
+    pub(crate) kind: Option<Kind>,
+    pub(crate) from: u64,
+    pub(crate) to: u64,
+    pub(crate) class: Class,
+    /// Whether the client waited only for the service, and not for its own start or for other clients.
+    pub(crate) is_timed: bool,
+    pub(crate) is_blocking: bool,
+    /// Whether it is the first success of its process, which had to connect.
+    pub(crate) is_first_success: bool,
+}
+
+impl<'h> Request<'h> {
+    /// Returns whether the system gave an answer of its own rules.
+    pub(crate) fn is_served(&self) -> bool {
+        self.class.is_served()
+    }
+
+    pub(crate) fn node(&self) -> Option<&'h str> {
+        self.node.map(Name::as_str)
+    }
+
+    pub(crate) fn latency(&self) -> u64 {
+        self.to - self.from
+    }
+
+    /// Returns `None` if it was served.
+    pub(crate) fn error(&self) -> Option<Cow<'h, str>> {
+        (!self.is_served()).then(|| wording::text(self.fields))
+    }
+
+    /// Returns the protocol's code for its error, if the client has recorded one.
+    pub(crate) fn code(&self) -> Option<&'h str> {
+        self.fields.and_then(model::answer::code)
+    }
+}
+
+pub(crate) struct ServiceRecord<'h> {
+    pub(crate) log: &'h NemesisLog,
+    pub(crate) plan: &'h StoredPlan,
+    /// In the order of their invocations. A run without a limit or a problem needs none.
+    all: Vec<Request<'h>>,
+    /// The failures that are probably refusals, and are not among `all`.
+    guessed: Vec<Request<'h>>,
+    /// From the load until the final reads. These ask single nodes, also dead ones, so they count only if all fail.
+    judged: Range<u64>,
+    /// Whether all final reads failed.
+    ends_unserved: bool,
+}
+
+impl<'h> ServiceRecord<'h> {
+    pub(crate) fn of(history: &'h History, log: &'h NemesisLog, plan: &'h StoredPlan) -> Self {
+        let load = log.start_of(phase::LOAD).unwrap_or(u64::MAX);
+        let judged = load..log.start_of(phase::FINAL_READS).unwrap_or(u64::MAX);
+        let mut record =
+            ServiceRecord { log, plan, all: Vec::new(), guessed: Vec::new(), judged, ends_unserved: false };
+        let rules = ProgressRules::of(history, log);
+        let is_problem = |(_, call, end): (usize, EventRef<'_>, EventRef<'_>)| {
+            !answers::is_served(&end) || end.time.saturating_sub(call.time) >= DELAYED
+        };
+        if plan.limits.is_empty() && !completed(history, rules.measure).any(is_problem) {
+            return record;
+        }
+        record.all = requests(history, log, plan, &rules);
+        record.guessed = guesses::take(&mut record.all, log, &rules);
+        let final_reads =
+            &record.all[record.all.partition_point(|request| request.from < record.judged.end)..];
+        if !final_reads.is_empty() && !final_reads.iter().any(Request::is_served) {
+            record.judged.end = u64::MAX;
+            record.ends_unserved = true;
+        }
+        record
+    }
+
+    /// Returns the record in which every guessed refusal is a failure, if there is one.
+    pub(crate) fn without_guesses(&self) -> Option<Self> {
+        self.guessed.first()?;
+        let mut all = [&self.all[..], &self.guessed[..]].concat();
+        cold::sort_by_key(&mut all, |request| request.from);
+        Some(ServiceRecord { all, guessed: Vec::new(), judged: self.judged.clone(), ..*self })
+    }
+
+    /// Returns a guessed refusal that ended at this time or later, or else the first.
+    pub(crate) fn guess_after(&self, time: u64) -> Option<&Request<'h>> {
+        self.guessed.iter().find(|request| request.to >= time).or(self.guessed.first())
+    }
+
+    /// Returns the requests from the load until the final reads.
+    pub(crate) fn requests(&self) -> &[Request<'h>] {
+        let first = self.all.partition_point(|request| request.from < self.judged.start);
+        let end = self.all.partition_point(|request| request.from < self.judged.end);
+        &self.all[first..end.max(first)]
+    }
+
+    pub(crate) fn of_part(&self, part: Part<'_>) -> Vec<&Request<'h>> {
+        self.requests().iter().filter(|request| part.contains(request)).collect()
+    }
+
+    /// Returns the requests of all phases that were not served.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = &Request<'h>> {
+        self.all.iter().filter(|request| !request.is_served())
+    }
+
+    /// Returns the nodes that take requests from the clients.
+    pub(crate) fn serving_nodes(&self) -> &'h [String] {
+        self.plan.roles.first().map_or(&self.plan.nodes, |role| &role.nodes)
+    }
+}
+
+/// Returns when these requests were served, in order.
+pub(crate) fn success_times(requests: &[&Request<'_>]) -> Vec<u64> {
+    let mut times = Vec::from_iter(requests.iter().filter(|it| it.is_served()).map(|it| it.to));
+    times.sort_unstable();
+    times
+}
+
+/// Returns each invocation with its position and completion, except operations that say nothing about the servers.
+fn completed(
+    history: &History,
+    measure: ProgressMeasure,
+) -> impl Iterator<Item = (usize, EventRef<'_>, EventRef<'_>)> {
+    let pairs = history.operations().filter_map(|it| Some((it.call, it.invocation, it.completion_event()?)));
+    pairs.filter(move |(_, call, _)| match call.f.as_str() {
+        "crash" => false,
+        // The resource that a lock protects may be outside the system.
+        "write" => measure != ProgressMeasure::Grants,
+        _ => true,
+    })
+}
+
+fn requests<'h>(
+    history: &'h History,
+    log: &NemesisLog,
+    plan: &StoredPlan,
+    rules: &ProgressRules,
+) -> Vec<Request<'h>> {
+    let signals = ClientSignals::of(log);
+    let is_refusal = |end: &EventRef<'_>| end.event_type == EventType::Fail && answers::is_served(end);
+    let refused: HashSet<&str> = history.events().filter(is_refusal).map(|it| it.f.as_str()).collect();
+    let is_answer = |it: &EventRef<'_>| !it.process.is_nemesis() && answers::is_served(it);
+    let first_answer = history.events().find(is_answer).map_or(0, |it| it.time);
+    let clients = plan.concurrency.unwrap_or(u32::MAX).max(1);
+    let mut classifier = Classifier::default();
+    let mut connected = HashSet::new();
+    let mut all = Vec::new();
+    for (position, call, end) in completed(history, rules.measure) {
+        let Some(process) = call.process.number() else { continue };
+        let f = call.f.as_str();
+        let to = end.time.max(call.time);
+        let is_change = rules.is_attempt(f, || call.value.to_value());
+        let Some(class) = classifier.class(rules, f, is_change, end.event_type, end.extra) else { continue };
+        let is_served = class.is_served();
+        let was_signalled = signals.hit(&call, to);
+        // The server is not to blame if the client was paused or killed.
+        if was_signalled && !is_served {
+            continue;
+        }
+        let is_first_success = is_served && connected.insert(process);
+        // Only the plan of a run with limits says whether its clients are programs.
+        let may_include_start = match plan.limits.is_empty() {
+            true => call.time < first_answer,
+            false => is_first_success && !plan.built_in_clients,
+        };
+        let is_blocking = rules.is_blocking(f);
+        // A client that never reports a held lock waits for it, until its timeout.
+        let may_have_waited = is_blocking && !refused.contains(f) && to - call.time >= DELAYED;
+        let is_free = may_include_start || is_blocking || f == "dequeue" || was_signalled;
+        all.push(Request {
+            call: position,
+            client: process % clients,
+            f: call.f,
+            node: end.node.filter(|_| plan.records_answering_node()),
+            fields: end.extra,
+            kind: kind(rules, &end, class, is_change).filter(|_| is_served || !may_have_waited),
+            from: call.time,
+            to,
+            class,
+            is_timed: !is_served || !is_free,
+            is_blocking,
+            is_first_success,
+        });
+    }
+    cold::sort_by_key(&mut all, |request| request.from);
+    all
+}
+
+fn kind(rules: &ProgressRules, end: &EventRef<'_>, class: Class, is_change: bool) -> Option<Kind> {
+    let f = end.f.as_str();
+    if rules.measure != ProgressMeasure::Changes {
+        // A client that has lost its lock can release it without a server.
+        return (f != "release").then_some(Kind::Any);
+    }
+    let is_change = match class {
+        Class::Refused => return Some(Kind::Any),
+        // A server that refuses every change can still say that its queue is empty.
+        Class::Served => rules.is_progress(f, || end.value.to_value()),
+        Class::Unmarked | Class::Throttled | Class::Failed => is_change,
+    };
+    Some(if is_change { Kind::Change } else { Kind::Read })
+}
+
+/// When the harness paused, resumed or killed the program of each process.
+struct ClientSignals(BTreeSet<(Option<i64>, u64)>);
+
+impl ClientSignals {
+    fn of(log: &NemesisLog) -> Self {
+        let signals = log.marks.iter().filter(|mark| mark.f == "client");
+        ClientSignals(signals.map(|mark| (mark.value["process"].as_int(), mark.time)).collect())
+    }
+
+    /// Returns whether the client got a signal between this invocation and `to`.
+    fn hit(&self, call: &EventRef<'_>, to: u64) -> bool {
+        let process = call.process.number().map(i64::from);
+        self.0.range((process, call.time)..=(process, to)).next().is_some()
+    }
+}

@@ -1,0 +1,336 @@
+//! Counts the answers of each part before the faults and since the last healing, while a run goes on.
+//!
+//! The parts are the whole service, each operation, and the reads, the changes and each operation at each address that
+//! clients are given. `rules/recovery/parts.rs` says what the counts show.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+
+use checkers::internal::cold;
+use checkers::{Event, EventType, Extra, Name};
+
+use super::answers::{Class, Classifier};
+use super::measure::{ProgressMeasure, ProgressRules};
+use super::wording::{self, Wording, is_from_server};
+use super::{DELAYED, SECOND};
+use crate::record::nemesis::events::{
+    Action, BrokenRuleEvent, FaultEvent, FromValue, Payload, PhaseEvent, phase,
+};
+use crate::record::recovery_wait::{Counts, PartSeen, Sighting};
+use crate::text::shorten;
+
+/// So many of the latest answers are kept for each operation at each address.
+const RECENT: usize = 512;
+const MAX_CELLS: usize = 1024;
+const MAX_WORDINGS: usize = 1024;
+const MAX_ERROR_CHARS: usize = 300;
+/// Something that recurs has ended after this many of its usual intervals.
+const INTERVALS: u64 = 5;
+
+/// An answer, with the times of its request in ns.
+#[derive(Clone, Copy)]
+struct Answer {
+    from: u64,
+    to: u64,
+    sighting: Sighting,
+}
+
+/// The index of an address, and whether the requests are changes.
+type Side = (usize, bool);
+
+/// The requests of one operation and kind at one address.
+#[derive(Default)]
+struct Cell {
+    all: Counts,
+    /// `None` until the first fault.
+    before_faults: Option<Counts>,
+    recent: VecDeque<Answer>,
+    first_sent: u64,
+    last_error: Option<String>,
+}
+
+impl Cell {
+    fn since(&self, time: u64) -> impl Iterator<Item = Answer> {
+        self.recent.iter().copied().filter(move |answer| answer.from >= time)
+    }
+
+    fn before_faults(&self) -> Counts {
+        self.before_faults.unwrap_or(self.all)
+    }
+}
+
+/// The plain assertions that have failed.
+#[derive(Default)]
+struct Assertions {
+    count: u64,
+    first: u64,
+    last: u64,
+}
+
+/// Gets every event of a run in order.
+pub struct Shares {
+    rules: ProgressRules,
+    /// Client `c` is given the address `c % addresses.len()`.
+    addresses: Vec<String>,
+    /// For each client, when it sent its open request and whether that is a change.
+    open: Vec<Option<(u64, bool)>>,
+    /// The longest time for which an operation can wait, in ns.
+    op_timeout: u64,
+    cells: BTreeMap<(Name, Side), Cell>,
+    classifier: Classifier,
+    /// The unmarked errors from before the first fault.
+    usual: HashSet<Wording>,
+    /// The errors of certain failures.
+    of_failures: HashSet<Wording>,
+    assertions: Assertions,
+    is_counting: bool,
+    has_had_fault: bool,
+    healed_at: u64,
+}
+
+impl Shares {
+    /// `op_timeout` is in ns.
+    pub fn new(rules: ProgressRules, addresses: Vec<String>, clients: u32, op_timeout: u64) -> Self {
+        Shares {
+            rules,
+            addresses,
+            open: vec![None; clients.max(1) as usize],
+            op_timeout,
+            cells: BTreeMap::new(),
+            classifier: Classifier::default(),
+            usual: HashSet::new(),
+            of_failures: HashSet::new(),
+            assertions: Assertions::default(),
+            is_counting: false,
+            has_had_fault: false,
+            healed_at: 0,
+        }
+    }
+
+    /// Counts the next event of the history.
+    pub fn note(&mut self, event: &Event) {
+        match event.process.number() {
+            Some(process) if self.is_counting => {
+                self.note_operation(process as usize % self.open.len(), event)
+            }
+            Some(_) => {}
+            None => self.note_nemesis(event),
+        }
+    }
+
+    /// Returns when the last fault was healed, or else when the load began.
+    pub fn healed_at(&self) -> u64 {
+        self.healed_at
+    }
+
+    fn note_nemesis(&mut self, event: &Event) {
+        if event.f == *PhaseEvent::NAME {
+            let name = PhaseEvent::read(&event.value).phase.unwrap_or_default();
+            self.is_counting = [phase::LOAD, phase::HEAL, phase::RECOVERY].contains(&name.as_str());
+            match name.as_str() {
+                phase::LOAD => self.healed_at = event.time,
+                phase::RECOVERY => self.end_baseline(event.time),
+                _ => {}
+            }
+        } else if event.f == *BrokenRuleEvent::NAME {
+            if self.has_had_fault && BrokenRuleEvent::read(&event.value).is_some_and(|it| it.is_assertion) {
+                let Assertions { count, first, last } = &mut self.assertions;
+                *first = if *count == 0 { event.time } else { *first };
+                *last = event.time;
+                *count += 1;
+            }
+        } else if self.is_counting {
+            let FaultEvent { action, began, id, .. } = FaultEvent::read(&event.value);
+            if action == Some(Action::Install) {
+                self.end_baseline(began.unwrap_or(event.time));
+                self.has_had_fault = true;
+            }
+            // The final healing has no id, and is recorded also if nothing was left to heal.
+            if action.is_some() && id.is_some() {
+                self.healed_at = event.time;
+            }
+        }
+    }
+
+    /// A fault is recorded when it is in force, so its first failures are already counted.
+    fn end_baseline(&mut self, time: u64) {
+        for cell in self.cells.values_mut().filter(|cell| cell.before_faults.is_none()) {
+            let later = cell.recent.iter().filter(|answer| answer.to >= time);
+            cell.before_faults = Some(cell.all.without(later.map(|answer| answer.sighting).collect()));
+        }
+    }
+
+    fn note_operation(&mut self, client: usize, event: &Event) {
+        let f = event.f.as_str();
+        if event.is_invoke() {
+            self.rules.observe(f);
+            self.open[client] = Some((event.time, self.rules.is_attempt(f, || &event.value)));
+            return;
+        }
+        let Some((from, is_change)) = self.open[client].take().filter(|_| f != "crash") else { return };
+        // Its timeout may only show that no other client came.
+        if self.rules.is_blocking(f) && event.event_type != EventType::Ok && event.time - from >= DELAYED {
+            return;
+        }
+        let fields = event.extra.as_deref();
+        let Some(class) = self.classifier.class(&self.rules, f, is_change, event.event_type, fields) else {
+            return;
+        };
+        let sighting = match class {
+            // A server that refuses every change can still say that its queue is empty.
+            Class::Served if is_change && !self.rules.is_progress(f, || &event.value) => Sighting::Refused,
+            Class::Served => Sighting::Served,
+            Class::Refused => Sighting::Refused,
+            Class::Throttled => Sighting::Usual,
+            Class::Unmarked => self.guess(fields),
+            Class::Failed => self.remember_failure(event.event_type, fields),
+        };
+        let key = (event.f.clone(), (client % self.addresses.len().max(1), is_change));
+        if self.cells.len() >= MAX_CELLS && !self.cells.contains_key(&key) {
+            return;
+        }
+        let before_faults = self.has_had_fault.then(Counts::default);
+        let cell = self.cells.entry(key).or_insert_with(|| Cell {
+            before_faults,
+            first_sent: from,
+            ..Cell::default()
+        });
+        cell.all.add(sighting);
+        if cell.recent.len() == RECENT {
+            cell.recent.pop_front();
+        }
+        cell.recent.push_back(Answer { from, to: event.time, sighting });
+        if !class.is_served() {
+            cell.last_error = Some(shorten(&wording::text(fields), MAX_ERROR_CHARS));
+        }
+    }
+
+    fn guess(&mut self, fields: Option<&Extra>) -> Sighting {
+        let wording = Wording::of(fields);
+        if self.of_failures.contains(&wording) || is_from_server(&wording::text(fields)) {
+            return Sighting::Failed;
+        }
+        if !self.has_had_fault && self.usual.len() < MAX_WORDINGS {
+            self.usual.insert(wording);
+            return Sighting::Usual;
+        }
+        if self.usual.contains(&wording) { Sighting::Usual } else { Sighting::Unmarked }
+    }
+
+    fn remember_failure(&mut self, status: EventType, fields: Option<&Extra>) -> Sighting {
+        if status == EventType::Fail && self.of_failures.len() < MAX_WORDINGS {
+            self.of_failures.insert(Wording::of(fields));
+        }
+        Sighting::Failed
+    }
+
+    /// Returns whether a plain assertion has failed too recently to say that it has stopped.
+    pub(crate) fn has_failing_assertion(&self, now: u64) -> bool {
+        let Assertions { count, first, last } = self.assertions;
+        let Some(intervals) = count.checked_sub(1) else { return false };
+        let quiet = (INTERVALS * (last - first) / intervals.max(1)).max(SECOND);
+        last >= self.healed_at && now < last.saturating_add(quiet)
+    }
+
+    /// Returns what each part has shown by `now`, the widest first. The clients of the `exempt` nodes do not count.
+    pub fn parts(&self, exempt: &[String], now: u64) -> Vec<PartSeen> {
+        // Clients of a lock wait for each other, and those of an election need no majority.
+        if self.rules.measure != ProgressMeasure::Changes {
+            return Vec::new();
+        }
+        let sides = self.sides_in_service(exempt);
+        let see = |is_part: &dyn Fn(&Name, Side) -> bool| {
+            let cells = self.cells.iter().filter(|((f, side), _)| sides.contains(side) && is_part(f, *side));
+            self.see(&Vec::from_iter(cells.map(|(_, cell)| cell)), now)
+        };
+        let mut parts = vec![see(&|_, _| true)];
+        for name in self.cells.keys().map(|(f, _)| f).collect::<BTreeSet<_>>() {
+            parts.push(PartSeen { operation: Some(name.to_string()), ..see(&|f, _| f == name) });
+        }
+        for side @ (address, is_change) in sides.iter().copied() {
+            let address = self.addresses.get(address).filter(|_| self.addresses.len() > 1).cloned();
+            parts.push(PartSeen { address, changes: Some(is_change), ..see(&|_, other| other == side) });
+        }
+        for ((f, side), cell) in self.cells.iter().filter(|_| self.addresses.len() > 1) {
+            // There are many of these, and each is rare. So a run waits only for one that has failed.
+            if sides.contains(side) && cell.since(self.healed_at).any(|answer| answer.sighting.is_failure()) {
+                let (operation, address) = (Some(f.to_string()), self.addresses.get(side.0).cloned());
+                parts.push(PartSeen { operation, address, ..self.see(&[cell], now) });
+            }
+        }
+        let service_before_faults = parts[0].before_faults;
+        parts.into_iter().map(|part| PartSeen { service_before_faults, ..part }).collect()
+    }
+
+    /// Returns the addresses that must serve each kind of request. A standby need not, and each standby that has
+    /// taken over stands in for one address that has stopped.
+    fn sides_in_service(&self, exempt: &[String]) -> BTreeSet<Side> {
+        let is_exempt =
+            |(address, _): &Side| self.addresses.get(*address).is_some_and(|it| exempt.contains(it));
+        let sides: BTreeSet<Side> =
+            self.cells.keys().map(|(_, side)| *side).filter(|it| !is_exempt(it)).collect();
+        let mut in_service = BTreeSet::new();
+        let mut stopped = Vec::new();
+        let mut successors = [0_usize; 2];
+        for side in sides {
+            let cells =
+                Vec::from_iter(self.cells.iter().filter(|((_, it), _)| *it == side).map(|(_, cell)| cell));
+            let seen = self.see(&cells, 0);
+            let is_serving = seen.lately.served > 0;
+            let has_served = seen.before_faults.served > 0;
+            let is_unknown = seen.before_faults.total() == 0 && seen.before_healing.served > 0;
+            if is_serving {
+                in_service.insert(side);
+                successors[usize::from(side.1)] += usize::from(!has_served);
+            } else if has_served || is_unknown {
+                stopped.push(side);
+            }
+        }
+        for side in stopped {
+            match &mut successors[usize::from(side.1)] {
+                0 => _ = in_service.insert(side),
+                count => *count -= 1,
+            }
+        }
+        in_service
+    }
+
+    fn see(&self, cells: &[&Cell], now: u64) -> PartSeen {
+        // A busy cell has forgotten its older answers, so those of the others do not count either.
+        let full = cells.iter().filter(|cell| cell.recent.len() == RECENT);
+        let since = full.map(|cell| cell.recent[0].from).fold(self.healed_at, u64::max);
+        let mut answers = Vec::from_iter(cells.iter().flat_map(|cell| cell.since(since)));
+        cold::sort_by_key(&mut answers, |answer| answer.from);
+        let count = |answers: &[Answer]| answers.iter().map(|answer| answer.sighting).collect::<Counts>();
+        let all: Counts = cells.iter().map(|cell| cell.all).sum();
+        let first_answer = answers.iter().position(|it| it.sighting.is_answer()).unwrap_or(answers.len());
+        let after_failures =
+            answers.iter().rposition(|it| it.sighting.is_failure()).map_or(0, |last| last + 1);
+        let failing = cells.iter().filter(|cell| cell.since(since).any(|it| !it.sighting.is_answer()));
+        let last_failing =
+            failing.max_by_key(|cell| cell.since(since).filter(|it| !it.sighting.is_answer()).count());
+        PartSeen {
+            before_faults: cells.iter().map(|cell| cell.before_faults()).sum(),
+            before_healing: all.without(count(&answers)),
+            since_healing: count(&answers),
+            lately: count(&answers[answers.len() / 2..]),
+            relapses: count(&answers[first_answer.min(after_failures)..after_failures]),
+            streak: count(&answers[after_failures..]).answers(),
+            is_asked: self.is_asked(cells, all.total(), now),
+            error: last_failing.and_then(|cell| cell.last_error.clone()),
+            ..PartSeen::default()
+        }
+    }
+
+    /// Returns whether further requests can be expected. A generator may have used an operation up.
+    fn is_asked(&self, cells: &[&Cell], count: u64, now: u64) -> bool {
+        let Some(last) = cells.iter().filter_map(|cell| cell.recent.back()).max_by_key(|it| it.from) else {
+            return false;
+        };
+        let first = cells.iter().map(|cell| cell.first_sent).fold(last.from, u64::min);
+        let usual = (last.from - first) / count.saturating_sub(1).max(1);
+        // A request that hangs is counted only at its timeout.
+        let is_hanging = self.open.iter().flatten().any(|(sent, _)| now.saturating_sub(*sent) > usual);
+        let hang = if is_hanging || !last.sighting.is_answer() { 2 * self.op_timeout } else { 0 };
+        now < last.to.max(self.healed_at).saturating_add(INTERVALS * usual + hang)
+    }
+}

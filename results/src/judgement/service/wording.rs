@@ -1,0 +1,61 @@
+//! Tells errors apart by their code and their words. Other numbers vary from one request to the next.
+
+use std::borrow::Cow;
+
+use checkers::Extra;
+use model::error_code::{as_status, code_in};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Wording {
+    code: Option<String>,
+    /// In lower case, and without digits.
+    words: String,
+}
+
+impl Wording {
+    pub(crate) fn of(fields: Option<&Extra>) -> Self {
+        let text = text(fields);
+        let code = fields.and_then(model::answer::code).or_else(|| code_in(&text));
+        let words = text.chars().filter(|c| !c.is_ascii_digit()).map(|c| c.to_ascii_lowercase()).collect();
+        Wording { code: code.map(str::to_owned), words }
+    }
+
+    /// Returns the code, if it can be the status of an HTTP error.
+    pub(crate) fn status(&self) -> Option<u16> {
+        as_status(self.code.as_deref()?)
+    }
+
+    pub(crate) fn is_rate_limit(&self) -> bool {
+        let has_words = || self.words.contains("rate limit") || self.words.contains("too many requests");
+        self.status().map_or_else(has_words, |status| status == 429)
+    }
+}
+
+/// Returns the error among the fields of a completion.
+pub(crate) fn text(fields: Option<&Extra>) -> Cow<'_, str> {
+    match fields.and_then(|fields| fields.error.as_ref()) {
+        // The answer to a step of a scenario.
+        Some(error)
+            if let (Some(request), Some(body)) = (error["request"].as_str(), error["body"].as_str()) =>
+        {
+            format!("{request} gave {} {body}", error["status"]).into()
+        }
+        Some(error) => error.as_str().map_or_else(|| error.to_string().into(), Cow::Borrowed),
+        None => "no error message".into(),
+    }
+}
+
+/// Returns whether the error has the operating system's words for a port on which nothing listens.
+pub(crate) fn is_refused_connection(error: &str) -> bool {
+    let error = error.to_lowercase();
+    error.contains("connection refused") || error.contains("econnrefused")
+}
+
+/// Returns whether the error has the form of an error reply of Redis, etcd or PostgreSQL.
+pub(crate) fn is_from_server(error: &str) -> bool {
+    let code = error.split(' ').next().unwrap_or_default();
+    let is_code = code.len() >= 3 && code.bytes().all(|byte| byte.is_ascii_uppercase());
+    is_code && !["CAS", "HTTP", "TLS"].contains(&code)
+        || error.contains("etcdserver: ")
+        || error.contains("SQLSTATE")
+}

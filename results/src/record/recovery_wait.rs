@@ -1,0 +1,256 @@
+//! What a run saw while it waited for a recovery. The judgement concludes from this alone.
+
+use std::iter::Sum;
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::check_results::Recovery;
+use crate::record::failure_events::FailedUpgradeEvent;
+use crate::record::nemesis::events::Payload;
+use crate::record::nemesis::{Mark, NemesisLog};
+use crate::record::parts::StuckPartEvent;
+
+/// The field of the event `recovery` that has a [`RecoveryWait`]. Version 0.5 and earlier lack it.
+const SEEN: &str = "seen";
+
+/// One wait.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RecoveryWait {
+    /// For how long the run waited.
+    pub seconds: Option<f64>,
+    /// What it waited for, and what it saw.
+    #[serde(flatten)]
+    pub awaited: Sought,
+}
+
+impl RecoveryWait {
+    pub(crate) fn of(mark: &Mark) -> Option<Self> {
+        serde_json::to_value(mark.value.get(SEEN)?).and_then(serde_json::from_value).ok()
+    }
+}
+
+/// The event of a wait. It also has the conclusion of its time, for the readers of the released fields.
+#[derive(Serialize)]
+pub struct RecoveryEvent {
+    #[serde(flatten)]
+    pub(crate) conclusion: Recovery,
+    pub(crate) seen: RecoveryWait,
+}
+
+impl Payload for RecoveryEvent {
+    const NAME: &'static str = Recovery::NAME;
+}
+
+/// What a run has waited for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Sought {
+    /// Answers to the clients.
+    Clients(ClientsSeen),
+    /// Nodes that are ready and stay up. This says what one lacked at the end.
+    Nodes(Option<String>),
+    /// A cluster that forms after a fault at a server's first start. This says what it lacked.
+    FirstStart(String),
+    /// A worker or a library object, which did not work.
+    Part(StuckPartEvent),
+    /// A new version, which did not work.
+    Upgrade(FailedUpgradeEvent),
+    /// An element that was sent after healing. None arrived.
+    Element(Undelivered),
+    /// A job that was submitted after healing. None was started.
+    Job(Undelivered),
+}
+
+/// The state of a service that has delivered nothing new.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Undelivered {
+    /// Whether older work was still arriving.
+    pub has_backlog: bool,
+}
+
+/// What the clients got after healing.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClientsSeen {
+    /// How many the run has waited for.
+    pub clients: usize,
+    /// Whether one success counts for all of them.
+    pub needs_one: bool,
+    /// The longest time in seconds that one of them waited, if all were served.
+    pub served_after: Option<f64>,
+    /// How many asked without success.
+    pub unserved: usize,
+    /// How many had no operation to try.
+    pub unasked: usize,
+    /// Whether the latest changes were all refused.
+    pub refuses_changes: bool,
+    /// The servers that did not come back.
+    pub down: ServersDown,
+    /// The parts whose recovery was not plain to see. `None` if the run did not count them, as in a simulation.
+    pub parts: Option<Vec<PartSeen>>,
+    /// The calls of kept library objects that had not returned.
+    pub open_calls: Vec<OpenCall>,
+}
+
+impl ClientsSeen {
+    pub(crate) fn of(log: &NemesisLog) -> Option<Self> {
+        log.marks_of::<Recovery>().find_map(|mark| match RecoveryWait::of(mark)?.awaited {
+            Sought::Clients(seen) => Some(seen),
+            _ => None,
+        })
+    }
+}
+
+/// The servers that did not come back after healing.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServersDown {
+    /// The number of all nodes.
+    pub nodes: usize,
+    /// Those whose files a fault has damaged.
+    pub damaged: Vec<DamagedServer>,
+    /// Why the first of the others did not.
+    pub error: Option<String>,
+}
+
+/// A server that is not ready after a fault has damaged its files.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DamagedServer {
+    /// Its node.
+    pub node: String,
+    /// What the fault did.
+    pub damage: Option<String>,
+    /// Whether its process runs.
+    pub is_running: bool,
+    /// The nodes of its role, if it has one.
+    pub role: Vec<String>,
+}
+
+/// A call that has timed out, and still runs in a client program.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OpenCall {
+    /// Its operation.
+    pub f: String,
+    /// When it was sent and when it timed out, in ns since the start of the run.
+    pub span: (u64, u64),
+}
+
+/// The answers of a part. Without an `operation` or `changes`, it is the whole service.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PartSeen {
+    /// The only operation.
+    pub operation: Option<String>,
+    /// The node that its clients were given, if there are several.
+    pub address: Option<String>,
+    /// Whether it has only the changes, or only the reads.
+    pub changes: Option<bool>,
+    /// Until the first fault.
+    pub before_faults: Counts,
+    /// The same for all parts together.
+    pub service_before_faults: Counts,
+    /// Until the last fault was healed.
+    pub before_healing: Counts,
+    /// The latest after that.
+    pub since_healing: Counts,
+    /// The later half of those.
+    pub lately: Counts,
+    /// From the first answer since healing until the last failure.
+    pub relapses: Counts,
+    /// The number of answers since the last failure.
+    pub streak: u64,
+    /// Whether the workload still sends such requests.
+    pub is_asked: bool,
+    /// One of the latest errors.
+    pub error: Option<String>,
+}
+
+/// What one request has shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sighting {
+    Served,
+    Refused,
+    Usual,
+    Unmarked,
+    Failed,
+}
+
+impl Sighting {
+    pub(crate) fn is_answer(self) -> bool {
+        matches!(self, Sighting::Served | Sighting::Refused)
+    }
+
+    pub(crate) fn is_failure(self) -> bool {
+        matches!(self, Sighting::Unmarked | Sighting::Failed)
+    }
+}
+
+/// Requests by what they got.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Counts {
+    /// A success.
+    pub served: u64,
+    /// A refusal by the application's rules.
+    pub refused: u64,
+    /// A rate limit, or an unmarked error that also occurred before the faults.
+    pub usual: u64,
+    /// Another error that may be a refusal.
+    pub unmarked: u64,
+    /// Any other error, or no answer.
+    pub failed: u64,
+}
+
+impl Counts {
+    pub(crate) fn add(&mut self, sighting: Sighting) {
+        *match sighting {
+            Sighting::Served => &mut self.served,
+            Sighting::Refused => &mut self.refused,
+            Sighting::Usual => &mut self.usual,
+            Sighting::Unmarked => &mut self.unmarked,
+            Sighting::Failed => &mut self.failed,
+        } += 1;
+    }
+
+    pub(crate) fn answers(self) -> u64 {
+        self.served.saturating_add(self.refused)
+    }
+
+    pub(crate) fn failures(self) -> u64 {
+        self.unmarked.saturating_add(self.failed)
+    }
+
+    pub(crate) fn total(self) -> u64 {
+        self.answers().saturating_add(self.failures()).saturating_add(self.usual)
+    }
+
+    pub(crate) fn without(self, other: Counts) -> Counts {
+        self.combined(other, u64::saturating_sub)
+    }
+
+    fn combined(self, other: Counts, combine: fn(u64, u64) -> u64) -> Counts {
+        Counts {
+            served: combine(self.served, other.served),
+            refused: combine(self.refused, other.refused),
+            usual: combine(self.usual, other.usual),
+            unmarked: combine(self.unmarked, other.unmarked),
+            failed: combine(self.failed, other.failed),
+        }
+    }
+}
+
+impl FromIterator<Sighting> for Counts {
+    fn from_iter<I: IntoIterator<Item = Sighting>>(sightings: I) -> Self {
+        let mut counts = Counts::default();
+        sightings.into_iter().for_each(|sighting| counts.add(sighting));
+        counts
+    }
+}
+
+impl Sum for Counts {
+    fn sum<I: Iterator<Item = Counts>>(all: I) -> Self {
+        all.fold(Counts::default(), |sum, counts| sum.combined(counts, u64::saturating_add))
+    }
+}
