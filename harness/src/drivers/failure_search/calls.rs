@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use disk::internal::CallCount;
+use results::internal::CaughtCall;
 use results::nemesis::NemesisLog;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -19,6 +20,8 @@ pub(crate) struct Calls {
     pub(crate) network: Vec<::calls::CallCount>,
     /// For each step that began, by id, whether its fault struck at a point.
     pub(crate) reached: BTreeMap<u64, bool>,
+    /// The network call at which each of those struck, if it waited for one.
+    pub(crate) caught: BTreeMap<u64, CaughtCall>,
 }
 
 #[derive(Deserialize)]
@@ -39,10 +42,12 @@ impl Calls {
         let nodes: Vec<OfNode> = read(&run.join(FILE_OPERATIONS));
         let network = read(&run.join(NETWORK_CALLS));
         let mut reached = BTreeMap::new();
+        let mut caught = BTreeMap::new();
         for attempt in &log.attempts {
             let has_point = attempt.evidence.as_ref().is_some_and(|evidence| evidence[POINT].is_string());
             // The last attempt of a step is its fault.
             reached.extend(attempt.id.map(|id| (id as u64, has_point)));
+            caught.extend(attempt.id.map(|id| id as u64).zip(CaughtCall::of(attempt)));
         }
         let first_start = nodes.iter().flat_map(|node| node.first_start.clone()).collect();
         Calls {
@@ -50,6 +55,7 @@ impl Calls {
             first_start,
             network,
             reached,
+            caught,
         }
     }
 }

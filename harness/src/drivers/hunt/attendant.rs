@@ -121,6 +121,7 @@ impl<'a> RunAttendant<'a> {
             mailbox.refuse();
         } else if self.share.try_alone() {
             mailbox.grant();
+            self.deadline.note_wait(self.second_look.terms(self.scenario).wait);
             self.counted_until = Some(Instant::now());
         }
     }

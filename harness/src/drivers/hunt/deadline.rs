@@ -1,5 +1,6 @@
 //! When a search ends, and what then becomes of the runs under way.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,8 @@ pub(super) struct Deadline<'a> {
     /// In ms since `began`. It is 0 once the result of no further run is needed.
     end_ms: AtomicU64,
     has_failed: AtomicBool,
+    /// By how much the first wait that outlasts the budget will do so.
+    overrun: OnceLock<Duration>,
     user: &'a Interrupt,
 }
 
@@ -21,6 +24,7 @@ impl<'a> Deadline<'a> {
             began: hunter.began,
             end_ms: AtomicU64::default(),
             has_failed: AtomicBool::default(),
+            overrun: OnceLock::new(),
             user: hunter.interrupt,
         };
         deadline.update(hunter, false);
@@ -36,6 +40,20 @@ impl<'a> Deadline<'a> {
 
     pub(super) fn is_reached(&self) -> bool {
         self.user.is_raised() || self.began.elapsed() >= Duration::from_millis(self.end_ms.load(Relaxed))
+    }
+
+    /// Notes that a run begins to wait for this long.
+    pub(super) fn note_wait(&self, wait: Duration) {
+        let end = Duration::from_millis(self.end_ms.load(Relaxed));
+        if let Some(overrun) =
+            self.began.elapsed().saturating_add(wait).checked_sub(end).filter(|_| self.awaits_recoveries())
+        {
+            self.overrun.get_or_init(|| overrun);
+        }
+    }
+
+    pub(super) fn overrun(&self) -> Option<Duration> {
+        self.overrun.get().copied()
     }
 
     /// What a run has seen by the end of the budget counts. After `--first` or Ctrl-C, the user is waiting.

@@ -138,6 +138,8 @@ struct Hunter<'a> {
     saved: Instant,
     /// Whether the search is over: the finding that `--first` waits for has come, or shared containers are unwell.
     has_first: bool,
+    /// Such a finding needs no fault, so shrinking would add nothing.
+    has_client_mistake: bool,
 }
 
 fn prepare(args: &HuntArgs) -> Result<(Scenario, Menu), String> {
@@ -246,6 +248,7 @@ pub(crate) fn hunt(
         spent_before,
         saved: began,
         has_first: false,
+        has_client_mistake: false,
     };
     // The plan of a resumed hunt has all faults again.
     hunter.hunt.spent_faults.clear();
@@ -322,7 +325,7 @@ impl<'a> Hunter<'a> {
 
     /// Shrinking repeats a failure many times, which the users of shared containers must be spared.
     fn may_shrink(&self) -> bool {
-        !self.args.no_shrink && !self.args.run.containers.is_shared()
+        !self.args.no_shrink && !self.has_client_mistake && !self.args.run.containers.is_shared()
     }
 
     fn to_shrink(&self) -> Vec<usize> {

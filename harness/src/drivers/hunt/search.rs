@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use machines::backend::attached::Allowance;
 use machines::exit::Exit;
 use machines::interrupt::Interrupt;
+use machines::output::rough_time;
 use results::internal::{CutOffRun, FailureKind, FollowUp, Hunt, Measured, Purpose as TestedFor, WarnedRun};
 use results::text::visible;
 
@@ -27,6 +28,7 @@ use super::second_look::{Look, SecondLook};
 use super::usage::Usage;
 use super::{Hunter, Stop};
 use crate::drivers::failure_search::explore::REPEAT_ONE_IN;
+use crate::drivers::failure_search::moment::Moment;
 use crate::drivers::failure_search::pool::{self, Search};
 use crate::drivers::failure_search::repeat;
 use crate::drivers::failure_search::sample::{Sample, Sampler};
@@ -77,6 +79,7 @@ struct Searcher<'h, 'a> {
     has_job: bool,
     /// Whether the machine has had idle time lately.
     is_calm: bool,
+    has_announced_overrun: bool,
     machine: &'h Machine,
     first_run: &'h FirstRun,
     deadline: &'h Deadline<'h>,
@@ -177,6 +180,7 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
         lanes: Lanes::default(),
         has_job: true,
         is_calm: false,
+        has_announced_overrun: false,
         machine: &second_look.machine,
         first_run: &first_run,
         deadline: &deadline,
@@ -200,6 +204,7 @@ impl Search for Searcher<'_, '_> {
     type Result = Option<Ended>;
 
     fn has_room(&mut self, under_way: usize) -> bool {
+        self.announce_overrun();
         self.look_at_machine(under_way)
     }
 
@@ -295,6 +300,7 @@ impl Searcher<'_, '_> {
             count(&mut self.hunter.hunt, &further, again);
             findings::enter(self.hunter, &further, again, &FollowUp::Needless)?;
         }
+        self.note_client_mistake(sample);
         if drawn.scenario.args.containers.is_shared() && !ended.is_cut_off && is_unwell(sample) {
             self.hunter.display.say(&format!(
                 "stopping, because the containers have not recovered: {}",
@@ -306,6 +312,32 @@ impl Searcher<'_, '_> {
         let cost = if drawn.scenario.repeats_exactly() { sample.trace.events as f64 } else { ended.seconds };
         self.appeal.note(drawn.workload(), &drawn.classes, cost, is_repeat);
         self.hunter.show(purpose != Purpose::Search)
+    }
+
+    fn announce_overrun(&mut self) {
+        let Some(overrun) = self.deadline.overrun().filter(|_| !self.has_announced_overrun) else { return };
+        self.has_announced_overrun = true;
+        self.hunter.display.say(&format!(
+            "{:6.1}s  a run has not recovered; waiting for it can outlast the budget by {} or more",
+            self.hunter.spent().as_secs_f64(),
+            rough_time(overrun.as_secs().max(1))
+        ));
+    }
+
+    /// Ends the hunt at a malformed answer of a client program that no fault precedes. Every run would repeat it.
+    fn note_client_mistake(&mut self, sample: &Sample) {
+        let is_mistake = |sighting: &&Sighting| {
+            let Moment { at_ms, began_ms, .. } = &sighting.moment;
+            sighting.kind == FailureKind::CorruptAnswer && began_ms.iter().all(|(_, began)| began > at_ms)
+        };
+        let Some(mistake) = sample.failures.iter().find(is_mistake) else { return };
+        let hunter = &mut *self.hunter;
+        let is_new = hunter.hunt.findings.iter().any(|it| it.failure() == mistake.fingerprint && it.fails());
+        if is_new && hunter.menu.plan().has_client_program() {
+            hunter.display.say("stopping, because the client makes a mistake without any fault");
+            hunter.has_first = true;
+            hunter.has_client_mistake = true;
+        }
     }
 
     /// Ends the hunt when a user's server has no room for more runs.

@@ -45,7 +45,12 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
     let text = |prefix: &str, indent, text: &str| output::wrapped(prefix, indent, &visible(text));
     let row = |label: &str, value: &str| text(&format!("  {label:<10} "), 13, value);
     let mut lines = Vec::from_iter(hunt.damage_lines().iter().map(|line| text("", 0, line)));
-    lines.push(text("", 2, &format!("{}: {} (exit code {})", hunt.target, hunt.verdict(), hunt.exit_code)));
+    let share = hunt.share_of_plan().map(|share| format!("; {share}")).unwrap_or_default();
+    lines.push(text(
+        "",
+        2,
+        &format!("{}: {} (exit code {}){share}", hunt.target, hunt.verdict(), hunt.exit_code),
+    ));
     lines.push(text("  ", 2, &hunt.effort()));
     lines.extend(hunt.doubt().map(|doubt| text("  ", 2, &doubt)));
     for (finding, related) in hunt.listed() {

@@ -451,6 +451,23 @@ impl Hunt {
         }
     }
 
+    /// Says what share of its faults and points a hunt that passes has tried, unless it has tried all.
+    pub fn share_of_plan(&self) -> Option<String> {
+        let varieties =
+            self.varieties.iter().filter(|name| *name != NO_FAULTS).map(|name| self.total(name).runs > 0);
+        let points = self.points.values().chain(self.call_points.values()).map(|point| point.tried > 0);
+        let plan = Vec::from_iter(varieties.chain(points));
+        let tried = plan.iter().filter(|is_tried| **is_tried).count();
+        if self.exit_code != exit_code::VALID || tried == 0 || tried == plan.len() {
+            return None;
+        }
+        let minutes = (self.seconds * plan.len() as f64 / tried as f64 / 60.0).ceil().max(1.0);
+        Some(format!(
+            "tried {} % of its plan, and all of it needs about --budget {minutes}m",
+            100 * tried / plan.len()
+        ))
+    }
+
     /// Returns how much was done, on one line.
     pub fn effort(&self) -> String {
         let Cell { faults, operations, .. } = self.total(Self::ANY);

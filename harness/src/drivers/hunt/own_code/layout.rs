@@ -158,6 +158,16 @@ impl<'a> Layout<'a> {
         self.plan.workload.takes_turns()
     }
 
+    /// Lengthens the run for a trial of so many seconds. Returns `false` if the search would end before it.
+    pub(super) fn make_room(&mut self, seconds: u64) -> bool {
+        let needed_ms = self.expected_ms + seconds * 1000 + GAP + TAIL;
+        let has_room = needed_ms as f64 <= self.drawer.room * 1000.0;
+        if has_room {
+            self.limit_ms = self.limit_ms.max(needed_ms);
+        }
+        has_room
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.expected_ms + TAIL >= self.limit_ms || self.steps.len() >= MAX_STEPS
     }

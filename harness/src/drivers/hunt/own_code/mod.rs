@@ -40,6 +40,8 @@ enum Theme {
     RareCalls,
     Brief(usize),
     Outage(usize, Way, Load),
+    /// One outage that outlasts the default timeouts of most libraries.
+    LongOutage(usize, Way),
     Holder,
     /// A run of the plan that every system gets.
     Usual,
@@ -48,9 +50,11 @@ enum Theme {
 impl Theme {
     fn pace(self) -> Pace {
         match self {
-            Theme::Calls(Action::Hold) | Theme::RareCalls | Theme::Outage(..) | Theme::Holder => {
-                Pace::Waiting
-            }
+            Theme::Calls(Action::Hold)
+            | Theme::RareCalls
+            | Theme::Outage(..)
+            | Theme::LongOutage(..)
+            | Theme::Holder => Pace::Waiting,
             Theme::Calls(_) | Theme::Brief(_) | Theme::Usual => Pace::Busy,
         }
     }
@@ -61,6 +65,7 @@ impl Theme {
             Theme::Calls(Action::Cut | Action::Hold) | Theme::RareCalls | Theme::Holder => 3.0,
             Theme::Calls(_) | Theme::Usual => 2.0,
             Theme::Brief(_) | Theme::Outage(..) => 1.0,
+            Theme::LongOutage(..) => 0.25,
         }
     }
 }
@@ -100,6 +105,7 @@ impl OwnCode {
         plan.add([Theme::Calls(Action::Hold), Theme::RareCalls]);
         // A worker that is silent inside a job is a long holder too.
         plan.add(parts.map(|part| Theme::Outage(part, Way::Paused, Load::Busy)));
+        plan.add_long_outages();
         plan.add_outages(&outages::LATER);
         plan.themes.retain(|(theme, _)| menu.aims_at_own_code || *theme != Theme::Usual);
         Some(plan)
@@ -114,12 +120,21 @@ impl OwnCode {
     }
 
     /// A part of the user's is a dependency too, once another part has called it.
-    fn add_outages(&mut self, kinds: &[(Way, Load)]) {
+    fn dependencies(&self) -> Vec<usize> {
         let is_dependency =
             |at: &usize| !self.parts[*at].is_own || self.points.is_called(&self.parts[*at].name);
-        let dependencies = Vec::from_iter((0..self.parts.len()).filter(is_dependency));
+        (0..self.parts.len()).filter(is_dependency).collect()
+    }
+
+    fn add_outages(&mut self, kinds: &[(Way, Load)]) {
         for (way, load) in kinds {
-            self.add(dependencies.iter().map(|part| Theme::Outage(*part, *way, *load)));
+            self.add(self.dependencies().into_iter().map(|part| Theme::Outage(part, *way, *load)));
+        }
+    }
+
+    fn add_long_outages(&mut self) {
+        for way in [Way::Killed, Way::Paused] {
+            self.add(self.dependencies().into_iter().map(|part| Theme::LongOutage(part, way)));
         }
     }
 
@@ -159,6 +174,7 @@ impl OwnCode {
             }
             Theme::Brief(part) => brief::lay_out(&mut layout, &parts[part]),
             Theme::Outage(part, way, load) => outages::lay_out(&mut layout, &parts[part], way, load),
+            Theme::LongOutage(part, way) => outages::lay_out_long(&mut layout, &parts[part], way),
             Theme::Holder => outages::cut_off_holders(&mut layout),
         }
         layout.finish().map(|drawn| Turn::Run(Box::new(drawn)))
@@ -181,6 +197,7 @@ impl OwnCode {
         let Ok(plan) = drawn.scenario.plan() else { return };
         self.points.note(&plan, drawn.workload(), sample, hunt);
         self.add_outages(&outages::FIRST);
+        self.add_long_outages();
         self.add_outages(&outages::LATER);
     }
 

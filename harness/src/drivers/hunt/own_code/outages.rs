@@ -9,6 +9,10 @@ use crate::faults::{FaultClass, FaultSpec, JobPoint, NodeSelector, PartitionKind
 
 /// In seconds: the outages of one run.
 const LENGTHS: [u64; 3] = [1, 10, 40];
+/// In seconds, the longest first: each outlasts a common timeout of one, two or three minutes.
+const LONG: [u64; 3] = [200, 130, 70];
+/// A long outage takes at most this many times the load of a usual run, which is two fifths of the budget.
+const LOADS_PER_LONG: f64 = 2.4;
 /// In ms: the time in which running operations and jobs end.
 const IDLE: u64 = 1000;
 /// In seconds: how much longer than its outage a holder keeps the lock.
@@ -51,6 +55,20 @@ pub(super) const LATER: [(Way, Load); 4] = [
 ];
 
 pub(super) fn lay_out(layout: &mut Layout<'_>, part: &Part, way: Way, load: Load) {
+    add(layout, part, way, load, &LENGTHS);
+}
+
+/// Adds the longest outage for which the budget has room, if there is one.
+pub(super) fn lay_out_long(layout: &mut Layout<'_>, part: &Part, way: Way) {
+    let most = LOADS_PER_LONG * layout.drawer.longest;
+    if let Some(seconds) =
+        LONG.into_iter().find(|seconds| *seconds as f64 <= most && layout.make_room(*seconds))
+    {
+        add(layout, part, way, Load::Busy, &[seconds]);
+    }
+}
+
+fn add(layout: &mut Layout<'_>, part: &Part, way: Way, load: Load, lengths: &[u64]) {
     let menu = layout.drawer.menu;
     // A holder that gets no operations cannot renew.
     if load == Load::Idle && layout.has_locks() {
@@ -61,7 +79,7 @@ pub(super) fn lay_out(layout: &mut Layout<'_>, part: &Part, way: Way, load: Load
     let idle_ms = if load == Load::Idle { IDLE } else { 0 };
     // A write that the dependency loses in its first outage must not end the run.
     layout.scenario.args.keep_going |= part.has_primary;
-    for seconds in LENGTHS {
+    for seconds in lengths {
         let mut fault = |class| {
             let mut promised = |aim| part.fault(menu, (class, None), aim, &mut layout.random);
             promised(aim).or_else(|| promised(NodeSelector::One))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use calls::{CallPoint, Prelude, Stage};
 use network::CLIENTS;
-use results::internal::{Hunt, Purpose};
+use results::internal::{CaughtCall, Hunt, Purpose};
 
 use crate::drivers::failure_search::sample::Sample;
 use crate::engine::plan::Plan;
@@ -107,6 +107,11 @@ impl CallPoints {
         }
         for step in &plan.schedule.steps {
             let Some(point) = step.call_point() else { continue };
+            let caught = sample.and_then(|sample| sample.calls.caught.get(&step.id));
+            let point = &match caught.filter(|_| point.name.is_empty()) {
+                Some(call) => point_of(plan, point, call),
+                None => point.clone(),
+            };
             let Some(seen) = known.get_mut(&name(point)) else { continue };
             let Some(is_reached) = sample.and_then(|sample| sample.calls.reached.get(&step.id)) else {
                 let tries = &mut seen.tries[Action::of(step, point) as usize];
@@ -118,6 +123,17 @@ impl CallPoints {
             counts.tried += 1;
             counts.reached += u64::from(*is_reached);
         }
+    }
+}
+
+/// Returns the point that a step at any call has reached.
+fn point_of(plan: &Plan, any: &CallPoint, call: &CaughtCall) -> CallPoint {
+    let links = plan.call_links();
+    CallPoint {
+        caller: links.role_of(&call.caller).to_owned(),
+        callee: links.role_of(&call.callee).to_owned(),
+        name: call.name.clone(),
+        ..any.clone()
     }
 }
 

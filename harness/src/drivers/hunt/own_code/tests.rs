@@ -52,7 +52,9 @@ fn the_first_runs_have_every_outage_and_every_fault_at_each_call() {
     with_plan("", "", |plan, drawer| {
         let steps = first_steps(plan, drawer);
         assert!(steps.iter().all(|step| step.awaits_recovery));
-        let outages = steps.iter().filter(|step| step.place_name() == Some("broker") && !step.optional);
+        let outages = steps
+            .iter()
+            .filter(|step| step.place_name() == Some("broker") && !step.optional && step.for_ms < 60_000);
         let outages =
             BTreeSet::from_iter(outages.map(|it| (it.fault.brings_down(), it.idle_ms > 0, it.for_ms)));
         assert_eq!(outages.len(), 2 * 2 * 3, "{outages:?}");
@@ -62,6 +64,42 @@ fn the_first_runs_have_every_outage_and_every_fault_at_each_call() {
             let faults =
                 BTreeSet::from_iter(at_point.map(|step| step.fault.label().replace("close", "reset")));
             assert_eq!(Vec::from_iter(faults), ["crash:one", "kill:one", "network:late", "network:reset"]);
+        }
+    });
+}
+
+#[test]
+fn a_fault_at_any_call_counts_for_the_call_that_it_has_caught() {
+    with_plan("", "", |_, drawer| {
+        let mut plan = OwnCode::of(drawer.menu).unwrap();
+        let first = plan.first(1, drawer).unwrap();
+        let mut sample = Sample::default();
+        let count = r#"[{"caller": "worker-1", "callee": "broker-1", "call": "BLPOP", "calls": 90, "connections": 3}]"#;
+        sample.calls.network = serde_json::from_str(count).unwrap();
+        let call = results::internal::CaughtCall {
+            caller: "worker-1".into(),
+            callee: "broker-1".into(),
+            name: "BLPOP".into(),
+            was_answered: false,
+            was_partly_delivered: false,
+        };
+        let id = first.scenario.plan().unwrap().schedule.steps[0].id;
+        sample.calls.reached.insert(id, true);
+        sample.calls.caught.insert(id, call);
+        let mut hunt = Hunt::default();
+        plan.note(&first, Some(&sample), &mut hunt);
+        assert_eq!(hunt.call_points.values().map(|point| point.tried).sum::<u64>(), 1);
+    });
+}
+
+#[test]
+fn outages_grow_with_the_budget() {
+    with_plan("", "", |plan, drawer| {
+        for (budget, longest_ms) in [(120.0, 40_000), (180.0, 70_000), (600.0, 200_000)] {
+            let drawer = Drawer { longest: budget / 6.0, room: budget, speeds: BTreeMap::new(), ..*drawer };
+            let runs = runs(plan, &drawer, Pace::Waiting, 80);
+            let lengths = runs.iter().flat_map(|run| run.scenario.steps()).map(|step| step.for_ms);
+            assert_eq!(lengths.max(), Some(longest_ms), "{budget}");
         }
     });
 }
