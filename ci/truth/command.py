@@ -9,12 +9,13 @@ RESET_SHARE = 0.2
 VERSIONS = "1,2,1"
 
 
-def flags(case: Case, folder: Path, *, has_limits: bool) -> list[str]:
-    """`has_limits` says whether the program knows the flags for limits of availability."""
-    words = [f"--seed={case.seed}", f"--workload={case.workload}", f"--opt=promise={case.promise}"]
+def flags(case: Case, folder: Path) -> list[str]:
+    words = [f"--seed={case.seed}", f"--workload={case.workload}"]
     words += [f"--concurrency={case.clients}", "--op-timeout=3s"]
     words += [f"--time-limit={case.time_limit:g}s", f"--recovery-limit={case.recovery_limit:g}s"]
-    if case.rate:
+    if case.promise:
+        words.append(f"--opt=promise={case.promise}")
+    if case.rate is not None:
         words.append(f"--rate={case.rate}")
     if case.is_exclusive:
         words.append("--opt=exclusive=true")
@@ -22,9 +23,7 @@ def flags(case: Case, folder: Path, *, has_limits: bool) -> list[str]:
         words.append(f"--opt=deadline={case.deadline:g}s")
     if case.fails_on_log_errors:
         words.append("--fail-on-log-errors")
-    if has_limits:
-        words += limit_flags(case)
-    return words + fault_flags(case, folder)
+    return words + limit_flags(case) + fault_flags(case, folder)
 
 
 def limit_flags(case: Case) -> list[str]:
@@ -33,7 +32,8 @@ def limit_flags(case: Case) -> list[str]:
         words.append(f"--max-outage={case.max_outage:g}s")
     if case.max_p99:
         words.append(f"--max-latency=p99={case.max_p99 * 1000:g}ms")
-    if case.serves_without:
+    # A user who gives this flag expects to hear that the chosen faults did not test it.
+    if any(fault.role == case.serves_without for fault in case.faults):
         words.append(f"--serves-without={case.serves_without}")
     return words
 
@@ -51,7 +51,8 @@ def fault_flags(case: Case, folder: Path) -> list[str]:
     if not case.faults_overlap:
         words.append("--max-faults=1")
     if case.waits_for_job:
-        words.append("--when=job")
+        # A job can only be doubled after it has been done once.
+        words.append("--when=job-end" if case.flaw and case.flaw.symptom == "doubles" else "--when=job")
     return words
 
 
@@ -61,6 +62,8 @@ def entry(fault: Fault) -> str:
             return f"partition@{fault.role}+queue"
         case "reset":
             return f"network:reset={RESET_SHARE:.0%}@{fault.role}"
+        case "half-open":
+            return "network:half-open=100%@clients+api"
         case "restart" | "upgrade":
             return f"rolling:{fault}"
     return str(fault)

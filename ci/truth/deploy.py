@@ -4,13 +4,15 @@ import json
 import secrets
 import shutil
 import subprocess
-import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
 
-from case import COMPOSE, CONTAINERS, LOCAL, Case
+from case import CHANGES, COMPOSE, CONTAINERS, LOCAL, READS, RESTARTS, Case
+from oracle.record import Plan
+from target_file import target_file
 
 SERVICE = Path(__file__).resolve().parent / "service"
 LOG = "truth/log.jsonl"
@@ -29,7 +31,6 @@ Object = dict[str, object]
 @contextmanager
 def deployed(case: Case, folder: Path) -> Iterator[list[str]]:
     """Yields the flags that make `stormglass run target.toml` find the service."""
-    write_files(case, folder)
     if case.way == LOCAL:
         yield []
     elif case.way == COMPOSE:
@@ -45,42 +46,30 @@ def deployed(case: Case, folder: Path) -> Iterator[list[str]]:
 def write_files(case: Case, folder: Path) -> None:
     shutil.copytree(SERVICE, folder / "service", ignore=shutil.ignore_patterns("__pycache__"))
     (folder / "truth").mkdir()
-    (folder / "truth/settings.json").write_text(json.dumps(asdict(case) | {"counts": case.counts()}, indent=1))
-    (folder / LOG).write_text(json.dumps(plan(case)) + "\n")
+    operations = {"changes": CHANGES[case.workload], "reads": READS[case.workload]}
+    settings = asdict(case) | {"counts": case.counts()} | operations
+    (folder / "truth/settings.json").write_text(json.dumps(settings, indent=1))
+    (folder / LOG).write_text(json.dumps({"event": "plan", **asdict(plan(case))}) + "\n")
     (folder / "target.toml").write_text(target_file(case, folder))
 
 
-def plan(case: Case) -> Object:
-    """Returns the first line of the log: what the service promises. It says nothing about the flaw."""
-    names = ("workload", "promise", "workers", "lists_effects", "is_exclusive", "fails_on_log_errors")
-    limits = ("deadline", "max_outage", "max_p99", "serves_without")
-    fields = {name: getattr(case, name) for name in (*names, *limits)}
-    return {"event": "plan", **fields, "judges_each_fault": not case.steps and not case.faults_overlap}
-
-
-def target_file(case: Case, folder: Path) -> str:
-    client = ["env", f"TRUTH={folder}/truth", sys.executable, "-S", f"{folder}/service/client.py"]
-    lines = ['name = "truth"', f'workloads = ["{case.workload}"]', 'options.version = "1"', "", "[client]"]
-    lines += ['protocol = "json-lines"', f"command = {json.dumps(client)}", 'address = "{{ node.client_ip }}:8000"']
-    if case.way != LOCAL:
-        return "\n".join([*lines, 'service = "api"', ""])
-    lines.append('role = "api"')
-    for role, count in case.counts().items():
-        lines += ["", f"[role.{role}]", f"count = {count}", *local_role(case, role, folder)]
-    return "\n".join([*lines, ""])
-
-
-def local_role(case: Case, role: str, folder: Path) -> list[str]:
-    if role in ("queue", "cache"):
-        return ['target = "redis"', 'options.appendfsync = "always"']
-    lines = [f'command = "{sys.executable}"', f'args = ["-S", "{folder}/service/{role}.py"]']
-    lines += [f'restart = "{case.restart}"', f'env.TRUTH = "{folder}/truth"', 'env.NODE = "{{ node.name }}"']
-    lines += ['env.QUEUE = "{{ roles.queue.address }}"', 'after = ["queue"]']
-    if role == "worker":
-        return [*lines, 'env.VERSION = "{{ opt.version }}"']
-    if case.has_cache:
-        lines.append('env.CACHE = "{{ roles.cache.address }}"')
-    return [*lines, "port = 8000"]
+def plan(case: Case) -> Plan:
+    return Plan(
+        workload=case.workload,
+        promise=case.promise,
+        workers=case.workers,
+        lists_effects=case.lists_effects,
+        reconnects=bool(case.reconnects),
+        is_exclusive=case.is_exclusive,
+        fails_on_log_errors=case.fails_on_log_errors,
+        recovery_limit=case.recovery_limit,
+        deadline=case.deadline,
+        max_outage=case.max_outage,
+        max_p99=case.max_p99,
+        serves_without=case.serves_without,
+        restarted_roles=[fault.role for fault in case.faults if fault.kind in RESTARTS],
+        unix_offset=time.time() - time.monotonic(),
+    )
 
 
 def environment(case: Case) -> dict[str, str]:

@@ -2,36 +2,35 @@
 
 from random import Random
 
-from case import COMPOSE, CONTAINERS, LOCAL, PODS, Case, Fault, Step
-from flaws import (
+import flaws
+import habits
+from case import (
     ACKNOWLEDGED,
     AT_LEAST_ONCE,
     AT_MOST_ONCE,
-    CACHE_STOPS,
-    CORRECT,
-    FLAWS,
+    COMPOSE,
+    CONTAINERS,
+    JOBS,
+    LOCAL,
     ONE_EFFECT,
-    Flaw,
+    PODS,
+    REGISTER,
+    RESTARTS,
+    SET,
+    WITH_WORKERS,
+    WORKLOADS,
+    Case,
+    Fault,
+    Step,
 )
 
 CORRECT_SHARE = 0.45
 # One seed in so many runs in containers.
 CONTAINER_PERIOD = 5
-HABIT_SHARE = 0.18
-HABITS = (
-    "slow-start",
-    "standby",
-    "recycling",
-    "long-back-off",
-    "backlog",
-    "noisy-logs",
-    "prefetch",
-    "graceful-stop",
-    "exits-without-queue",
-    "flaky-jobs",
-    "repeats-effects",
-    "client-back-off",
-)
+# In the order of `WORKLOADS`.
+WORKLOAD_WEIGHTS = (8, 3, 4, 2, 3)
+GENEROUS_OUTAGE_SECONDS = 60
+HIGH_RATE = 300
 KINDS = {
     LOCAL: ("kill", "crash", "terminate", "pause", "partition", "reset", "restart", "upgrade"),
     COMPOSE: ("kill", "crash", "terminate", "pause", "partition", "replace"),
@@ -58,109 +57,80 @@ def draw(seed: int, way: str | None = None, *, only_correct: bool = False) -> Ca
     natural_way = in_containers if seed % CONTAINER_PERIOD == 0 else LOCAL
     case = Case(seed, way or natural_way)
     is_correct = random.random() < CORRECT_SHARE or only_correct
-    flaw = CORRECT if is_correct else draw_flaw(random, case.way)
-    draw_service(random, case, flaw)
-    draw_habits(random, case, flaw)
-    draw_faults(random, case, flaw)
-    draw_limits(random, case, flaw)
-    draw_times(random, case, flaw)
+    draw_service(random, case)
+    if not is_correct:
+        add_flaw(random, case)
+    habits.draw_habits(random, case)
+    draw_faults(random, case)
+    draw_limits(random, case, may_be_tight=not only_correct)
+    draw_times(random, case)
     return case
 
 
-def draw_flaw(random: Random, way: str) -> Flaw:
-    flaws = [flaw for flaw in FLAWS if way == LOCAL or fits_containers(flaw, way)]
-    return random.choices(flaws, [flaw.weight for flaw in flaws])[0]
-
-
-def fits_containers(flaw: Flaw, way: str) -> bool:
-    has_trigger = not flaw.triggers or any(is_possible(fault, way) for fault in flaw.triggers)
-    return ACKNOWLEDGED in flaw.promises and has_trigger and not flaw.is_local
-
-
-def is_possible(fault: Fault, way: str) -> bool:
-    # A local Redis has no restart policy.
-    if way == LOCAL and fault == Fault("crash", "queue"):
-        return False
-    return fault.kind in KINDS[way]
-
-
-def draw_service(random: Random, case: Case, flaw: Flaw) -> None:
-    case.promise = random.choice(flaw.promises) if case.way == LOCAL else ACKNOWLEDGED
-    case.workload = "set" if case.promise == ACKNOWLEDGED else "jobs"
-    case.flaw = flaw.name or None
-    case.is_rare = flaw.may_be_rare and random.random() < 0.3
-    # With `set`, no client can see one dead worker among live ones.
-    needs_all = case.workload == "set" and flaw.group == "worker"
-    case.is_everywhere = not flaw.may_be_in_one or needs_all or random.random() < 0.5
-    case.apis = random.choice((1, 1, 2))
-    case.workers = random.choice((1, 2, 2, 2, 3) if case.way == LOCAL else (1, 2))
-    case.clients = random.choice((2, 3))
-    case.has_cache = flaw.name == "needs-cache" or random.random() < 0.1
-    case.reconnects = flaw.group == "client" or random.random() < 0.5
-    case.lists_effects = case.workload == "jobs" and (flaw.needs_effects or random.random() < 0.8)
+def draw_service(random: Random, case: Case) -> None:
+    case.workload = random.choices(WORKLOADS, WORKLOAD_WEIGHTS)[0]
+    # Workers in containers cannot report their attempts.
+    if case.workload == JOBS and case.way != LOCAL:
+        case.workload = SET
+    if case.workload in WITH_WORKERS:
+        promise = random.choice((AT_LEAST_ONCE, AT_LEAST_ONCE, ONE_EFFECT, ONE_EFFECT, AT_MOST_ONCE))
+        case.promise = promise if case.workload == JOBS else ACKNOWLEDGED
+        case.workers = random.choice((1, 2, 2, 2, 3) if case.way == LOCAL else (1, 2))
+    case.apis = random.choice((1, 1, 2) if case.workers else (1, 2, 2, 3))
+    case.clients = max(case.apis, random.choice((2, 3, 4)))
+    case.has_cache = random.random() < 0.1
+    case.has_client_program = case.workload != REGISTER or random.random() < 0.65
+    case.reconnects = random.choice((True, True, False, None)) if case.has_client_program else None
+    case.lists_effects = case.workload == JOBS and random.random() < 0.85
+    case.wording = random.randrange(420)
+    case.failure_status = random.choice((503, 503, 500, 502))
     case.restart = random.choice(("always", "always", "unless-stopped", "on-failure", "no"))
-    needs_policy = flaw.group in ("crash", "upgrade") or case.way != LOCAL
-    if case.way == PODS or (needs_policy and case.restart == "no"):
+    if case.way == PODS or (case.way != LOCAL and case.restart == "no"):
         case.restart = "always"
-    if flaw.name == "exits-for-good":
+
+
+def add_flaw(random: Random, case: Case) -> None:
+    """Also declares what the flaw breaks."""
+    flaw = case.flaw = flaws.draw_flaw(random, case)
+    if flaw.role == "client":
+        case.reconnects = True
+    if flaw.beginning == "cache-outage":
+        case.has_cache = True
+    if case.restart == "no" and (flaw.symptom == "crashes" or flaw.beginning == "upgrade"):
+        case.restart = "always"
+    if flaw.part == "worker" and flaw.symptom == "fails":
         case.restart = "on-failure"
 
 
-def draw_habits(random: Random, case: Case, flaw: Flaw) -> None:
-    case.habits = [habit for habit in HABITS if random.random() < HABIT_SHARE and is_harmless(habit, case, flaw)]
-    case.rate = random.choice((8, 10, 12))
-    if "slow-start" in case.habits:
-        case.start_seconds = random.choice((1.5, 3.0, 4.0))
-    if "long-back-off" in case.habits:
-        case.back_off_seconds = random.choice((1.5, 2.5))
-    active_workers = 1 if "standby" in case.habits else case.workers
-    if flaw.needs_job and case.workload == "set":
-        # `--when job` needs `jobs`. A worker that is mostly busy is hit inside a job anyway.
-        case.work_seconds = round(0.9 * active_workers / case.rate, 3)
-    if "backlog" in case.habits:
-        case.work_seconds = round(1.2 * active_workers / case.rate, 3)
-    # Without a rate, Stormglass must find one that the workers can follow.
-    if flaw is CORRECT and case.workload == "jobs" and not case.habits and random.random() < 0.4:
-        case.rate = None
+def is_usable(fault: Fault, case: Case) -> bool:
+    if fault.kind == "half-open":
+        return case.way == LOCAL
+    # A local Redis has no restart policy.
+    has_policy = case.restart != "no" and (fault.role != "queue" or case.way != LOCAL)
+    return fault.kind in KINDS[case.way] and fault.role in case.counts() and (fault.kind != "crash" or has_policy)
 
 
-def is_harmless(habit: str, case: Case, flaw: Flaw) -> bool:
-    """Docker and the kubelet delay frequent restarts by minutes, so only local workers exit by habit."""
-    match habit:
-        case "standby":
-            return case.workers > 1
-        case "recycling":
-            # A worker that cannot start again would become stuck without a fault.
-            restarts_well = flaw.name != "deadlocks-at-restart"
-            return case.way == LOCAL and case.restart in ("always", "unless-stopped") and restarts_well
-        case "exits-without-queue":
-            return case.way == LOCAL and case.restart != "no" and flaw.group != "worker"
-        case "flaky-jobs":
-            return case.promise != AT_MOST_ONCE and flaw.name != "removes-before-work"
-        case "repeats-effects":
-            return case.promise == AT_LEAST_ONCE and flaw.group != "effects"
-    return True
-
-
-def draw_faults(random: Random, case: Case, flaw: Flaw) -> None:
-    def is_usable(fault: Fault) -> bool:
-        return is_possible(fault, case.way) and (fault.kind != "crash" or case.restart != "no")
-
-    triggers = [fault for fault in flaw.triggers if is_usable(fault)]
+def draw_faults(random: Random, case: Case) -> None:
+    if set(case.habits) & set(habits.OF_HARNESS):
+        return
+    flaw = case.flaw
+    triggers = flaws.triggers(flaw) if flaw else ()
     if case.has_cache and not triggers:
-        triggers = [fault for fault in CACHE_STOPS if is_usable(fault)]
-    case.faults = [random.choice(triggers)] if triggers else []
-    case.waits_for_job = flaw.needs_job and case.workload == "jobs"
+        triggers = flaws.CACHE_STOPS
+    usable = [fault for fault in triggers if is_usable(fault, case)]
+    case.faults = [random.choice(usable)] if usable else []
+    case.waits_for_job = flaw is not None and flaw.beginning == "interruption" and case.workload == JOBS
     if case.waits_for_job:
         return
-    further = random.choice((0, 1, 1) if triggers else (0, 1, 1, 1, 2, 2, 2, 3))
-    # The restart of a worker is the fault that can hide a stuck one.
-    if flaw.group == "worker" and further and case.way != PODS:
-        add_fault(case, Fault("kill", "worker"))
-        return
-    for kind in random.sample(KINDS[case.way], further):
-        fault = Fault(kind, random.choice(ROLES[kind]))
-        if is_usable(fault):
+    further = [habits.SHOWN_BY[habit] for habit in case.habits if habit in habits.SHOWN_BY]
+    count = random.choice((0, 0, 1) if usable or further else (0, 1, 1, 1, 2, 2, 3))
+    for kind in random.sample(KINDS[case.way], count):
+        roles = [role for role in ROLES[kind] if role in case.counts()]
+        further += [Fault(kind, random.choice(roles))] if roles else []
+    for fault in further:
+        # An assertion that a restart ends looks like a request that failed.
+        ends_assertion = flaw and flaw.symptom == "garbles" and fault.role == "api" and fault.kind in RESTARTS
+        if is_usable(fault, case) and not ends_assertion:
             add_fault(case, fault)
 
 
@@ -171,26 +141,39 @@ def add_fault(case: Case, fault: Fault) -> None:
         case.faults.append(fault)
 
 
-def draw_limits(random: Random, case: Case, flaw: Flaw) -> None:
+def draw_limits(random: Random, case: Case, *, may_be_tight: bool) -> None:
+    """A tight limit is one that the faults may break even in a service without a flaw."""
+    symptom = case.flaw.symptom if case.flaw else None
     spares_clients = all(fault.role in ("worker", "cache") for fault in case.faults)
+    # The independent client does not share what happens to the clients of Stormglass.
+    is_comparable = not set(case.habits) & {"no-timeout", "sessions"}
+    is_tight = random.random() < 0.2 and may_be_tight and is_comparable
     case.is_exclusive = case.promise == ONE_EFFECT and random.random() < 0.3
-    case.fails_on_log_errors = flaw.name == "swallows-errors" or random.random() < 0.2
+    case.fails_on_log_errors = symptom == "logs" or random.random() < 0.2
     case.serves_without = "cache" if case.has_cache else None
-    if random.random() < 0.2:
-        case.max_outage = 3 if spares_clients else 30
+    case.max_outage = 3 if spares_clients and random.random() < 0.4 else GENEROUS_OUTAGE_SECONDS
     if random.random() < 0.3 and spares_clients:
         case.max_p99 = 1.5
-    if flaw.name == "long-outage":
-        case.max_outage = 3
-    if flaw.name == "slow-requests":
-        case.max_p99 = 0.2
-    if flaw.name == "late-job":
+    if is_tight and random.random() < 0.5:
+        case.max_outage = random.choice((1, 2))
+    elif is_tight or set(case.habits) & set(habits.OF_HARNESS):
+        case.max_p99 = 0.5
+    if symptom == "recovers-late":
+        case.max_outage = random.choice((3, 5))
+    if case.flaw and case.flaw.part == "job" and symptom == "slows":
         case.deadline = 2.5
+    elif symptom in ("slows", "freezes"):
+        case.max_p99 = 0.2
+    if symptom == "freezes" and not case.workers:
+        # At this rate, the requests that wait during a freeze are under 1 % of those that are sent.
+        case.rate = HIGH_RATE
 
 
-def draw_times(random: Random, case: Case, flaw: Flaw) -> None:
-    case.fault_seconds = flaw.fault_seconds or random.choice((1.0, 1.5, 2.0))
-    is_explicit = bool(case.faults) and not case.waits_for_job and random.random() < 0.35
+def draw_times(random: Random, case: Case) -> None:
+    needs_long_fault = case.flaw is not None and case.flaw.beginning in ("long-outage", "cache-outage")
+    case.fault_seconds = 3.5 if needs_long_fault else random.choice((1.0, 1.5, 2.0))
+    may_be_explicit = bool(case.faults) and not case.waits_for_job and "no-timeout" not in case.habits
+    is_explicit = may_be_explicit and random.random() < 0.35
     case.faults_overlap = case.way == LOCAL and not is_explicit and len(case.faults) > 1 and random.random() < 0.3
     if is_explicit:
         case.steps = draw_steps(random, case)
@@ -199,16 +182,13 @@ def draw_times(random: Random, case: Case, flaw: Flaw) -> None:
     else:
         # Each fault needs its duration and a pause. An upgrade has its rollback too.
         turns = len(case.faults) + case.has_upgrade()
-        # A valid run needs 20 successes, and there are none while the API or the queue is unavailable.
-        stops_clients = any(fault.role in ("api", "queue") for fault in case.faults)
+        # Few requests succeed while the API or the queue is unavailable.
+        stops_clients = any(fault.role in ("api", "queue", "clients") for fault in case.faults)
         case.time_limit = max(10 if stops_clients else 6, 2 + 2 * turns * case.fault_seconds)
     # The limit is at least twice as long as the service needs after a fault.
     delay = case.start_seconds + case.back_off_seconds
-    if "standby" in case.habits:
-        delay += 1.5
-    if "exits-without-queue" in case.habits:
-        delay += 2
-    if flaw.name in ("long-outage", "late-job"):
+    delay += sum(habits.DELAY_SECONDS.get(habit, 0) for habit in case.habits)
+    if case.deadline or (case.flaw and case.flaw.symptom in ("recovers-late", "freezes")):
         delay += 4
     case.recovery_limit = (5 if case.way == LOCAL else 8) + 2 * delay
 

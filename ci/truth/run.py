@@ -3,6 +3,7 @@
 
   ci/truth/run.py PROGRAM --seeds 1..100     these seeds, including the last
   ci/truth/run.py PROGRAM --fixed            the seeds of seeds.toml that ci/test runs
+  ci/truth/run.py PROGRAM --open             those that still get a wrong verdict
   ci/truth/run.py --show --seeds 7           what a seed draws
 
 Exits with 1 after a wrong verdict, a run without a verdict, or too many unknown verdicts.
@@ -23,30 +24,21 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
+from typing import Any
 
 sys.dont_write_bytecode = True
 
 import deploy
+import report
 from case import COMPOSE, CONTAINERS, WAYS, Case
 from draw import draw
-from oracle import VALID
-from trial import (
-    ERROR,
-    GRADES,
-    RIGHT,
-    UNDECIDED,
-    WRONG_ACCUSATION,
-    WRONG_VALID,
-    Trial,
-    perform,
-)
+from oracle.harm import INVALID
+from trial import RIGHT, UNDECIDED, Trial, perform
 
 HERE = Path(__file__).resolve().parent
 MOST_SEEDS = 10_000
-UNKNOWN_SHARE = 0.03
+UNKNOWN_SHARE = 0.02
 UNKNOWN_SHARE_WHEN_BUSY = 0.10
-# This release lacks the flags for limits of availability.
-OLD_RELEASE = "stormglass 0.4.0"
 HAS_ENGINE = "STORMGLASS_TRUTH_HAS_ENGINE"
 # A busy loop ends by itself if the driver is killed.
 BUSY_LOOP = "import os, sys\nwhile os.getppid() == int(sys.argv[1]): sum(range(1_000_000))"
@@ -70,6 +62,7 @@ def parse_arguments() -> argparse.Namespace:
     seeds.add_argument("--seeds", type=seed_range, metavar="A..B", help="ranges or single seeds, separated by commas")
     seeds.add_argument("--fixed", action="store_true", help="the fixed seeds of seeds.toml")
     seeds.add_argument("--disagreed", action="store_true", help="the seeds of seeds.toml that once disagreed")
+    seeds.add_argument("--open", action="store_true", help="the seeds of seeds.toml that still disagree")
     seeds.add_argument("--tonight", type=int, metavar="N", help="N seeds that depend on the date")
     parser.add_argument("--show", action="store_true", help="print the cases, and run nothing")
     parser.add_argument("--jobs", type=int, default=4, metavar="N", help="cases at once (default: 4)")
@@ -86,14 +79,16 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
+def listed_case(entry: dict[str, Any], way: str | None) -> Case:
+    return draw(entry["seed"], way or entry.get("way"), only_correct=entry.get("only_correct", False))
+
+
 def chosen_cases(arguments: argparse.Namespace) -> list[Case]:
     listed = tomllib.loads((HERE / "seeds.toml").read_text())
-    if arguments.disagreed:
-        entries = listed["disagreed"]
-        return [draw(it["seed"], it.get("way"), only_correct=it.get("only_correct", False)) for it in entries]
-    if arguments.fixed:
-        seeds = listed["fixed"]
-    elif arguments.seeds:
+    for key in ("fixed", "disagreed", "open"):
+        if getattr(arguments, key):
+            return [listed_case(entry, arguments.way) for entry in listed[key]]
+    if arguments.seeds:
         seeds = arguments.seeds
     else:
         first = int(time.strftime("%y%m%d", time.gmtime())) * MOST_SEEDS
@@ -120,34 +115,20 @@ def busy_loops(count: int) -> Iterator[None]:
             loop.wait()
 
 
-def report(trial: Trial, arguments: argparse.Namespace) -> None:
-    case = trial.case
-    codes = " or ".join(map(str, sorted(trial.truth.codes)))
-    verdicts = f"exit {trial.answer.code}, truth {codes}"
-    print(f"{trial.grade:16} seed {case.seed:<4} {trial.seconds:3.0f} s  {verdicts:21} {case.summary()}", flush=True)
-    if trial.grade == RIGHT:
-        return
-    again = f"ci/truth/run.py {arguments.program} --seeds {case.seed} --way {case.way}"
-    if arguments.only_correct:
-        again += " --only-correct"
-    print(f"    oracle      {trial.truth.reason}")
-    print(f"    Stormglass  {trial.answer.reason}")
-    print(f"    command     {trial.command}")
-    print(f"    kept in     {trial.folder}")
-    print(f"    run again   {again}", flush=True)
+def again(case: Case, arguments: argparse.Namespace) -> str:
+    words = f"ci/truth/run.py {arguments.program} --seeds {case.seed} --way {case.way}"
+    return words if case == draw(case.seed, case.way) else f"{words} --only-correct"
 
 
 def run_cases(cases: list[Case], arguments: argparse.Namespace) -> list[Trial]:
     program = arguments.program.resolve()
-    version = subprocess.check_output([program, "--version"], text=True, timeout=deploy.TIMEOUT_SECONDS)
-    has_limits = version.strip() != OLD_RELEASE
     keep = (arguments.keep or Path(tempfile.gettempdir()) / "stormglass-truth").resolve()
     keep.mkdir(parents=True, exist_ok=True)
 
     def run_case(case: Case) -> Trial:
         folder = Path(tempfile.mkdtemp(prefix=f"{case.seed}-", dir=keep))
         folder.chmod(0o755)
-        return perform(program, case, folder, has_limits=has_limits)
+        return perform(program, case, folder)
 
     trials = []
     pool = ThreadPoolExecutor(arguments.jobs)
@@ -155,7 +136,7 @@ def run_cases(cases: list[Case], arguments: argparse.Namespace) -> list[Trial]:
         for future in as_completed([pool.submit(run_case, case) for case in cases]):
             trial = future.result()
             trials.append(trial)
-            report(trial, arguments)
+            report.print_trial(trial, again(trial.case, arguments))
             if trial.grade == RIGHT and not arguments.keep_all:
                 shutil.rmtree(trial.folder)
     finally:
@@ -163,23 +144,9 @@ def run_cases(cases: list[Case], arguments: argparse.Namespace) -> list[Trial]:
     return trials
 
 
-def print_table(trials: list[Trial]) -> None:
-    rows = {way: [trial for trial in trials if trial.case.way == way] for way in WAYS} | {"all": trials}
-    print(f"\n{'':10}  cases", *GRADES, sep="  ")
-    for name, row in rows.items():
-        grades = Counter(trial.grade for trial in row)
-        if row:
-            print(f"{name:10}  {len(row):5}", *(f"{grades[grade]:{len(grade)}}" for grade in GRADES), sep="  ")
-    defects = sum(VALID not in trial.truth.codes for trial in trials)
-    correct = sum(trial.truth.codes == {VALID} for trial in trials)
-    in_doubt = len(trials) - correct - defects
-    print(f"\nBy their logs, {correct} runs were correct, {defects} had a defect, and {in_doubt} allow both answers.")
-
-
 def has_passed(trials: list[Trial], unknown_share: float) -> bool:
     grades = Counter(trial.grade for trial in trials)
-    is_wrong = any(grades[grade] for grade in (WRONG_VALID, WRONG_ACCUSATION, ERROR))
-    return not is_wrong and grades[UNDECIDED] <= unknown_share * len(trials)
+    return set(grades) <= {RIGHT, UNDECIDED} and grades[UNDECIDED] <= unknown_share * len(trials)
 
 
 def main() -> int:
@@ -195,7 +162,10 @@ def main() -> int:
         provide_engine()
     with busy_loops(arguments.busy_loops):
         trials = run_cases(cases, arguments)
-    print_table(trials)
+    report.print_totals(trials)
+    if arguments.fixed and not any(trial.truth.codes == {INVALID} for trial in trials):
+        print("No fixed case had to be invalid, so the flaws or the oracle no longer work.")
+        return 1
     unknown_share = UNKNOWN_SHARE_WHEN_BUSY if arguments.busy_loops else UNKNOWN_SHARE
     return 0 if has_passed(trials, unknown_share) else 1
 

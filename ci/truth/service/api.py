@@ -1,135 +1,142 @@
-"""The HTTP API. `POST /jobs/ID` queues a job, and `GET /done`, `/effects` and `/pending` list ids.
+"""An API node. After the statuses 500 and 502, the effect of a request is unknown. Any other refusal has none."""
 
-The status 503 means that the request had no effect. After 500, the effect is unknown.
-"""
-
-import _thread
-import json
 import os
 import signal
-import socket
 import time
 
+import pool
+import server
+import wordings
+from defect import Defect
+from gate import Gate
 from instance import Instance
+from operations import READS, Operation, parts_of
+from server import Request, Response
 from store import Redis
 
-PORT = 8000
-QUEUE_TIMEOUT_SECONDS = 1.0
 CACHE_TIMEOUT_SECONDS = 0.2
-SLOW_REQUEST_SECONDS = 0.4
-LONG_OUTAGE_SECONDS = 5.0
-INVENTED_IDS = 500_000_000
+SLOW_SECONDS = 0.5
+LATE_RECOVERY_SECONDS = 5.0
+FREEZE_PERIOD_SECONDS = 4.0
+LONG_OUTAGE_SECONDS = 1.5
+LEASE_MILLISECONDS = 800
 
-LIST_PENDING = """
-local jobs = redis.call('LRANGE', 'todo', 0, -1)
-for _, key in ipairs(redis.call('KEYS', 'held:*')) do
-    for _, job in ipairs(redis.call('LRANGE', key, 0, -1)) do table.insert(jobs, job) end
-end
-return jobs
-"""
-
-Response = tuple[int, list[int]]
-ACCEPTED: Response = (200, [])
-REFUSED: Response = (503, [])
-UNKNOWN: Response = (500, [])
+REFUSED: Response = (503, None)
+UNKNOWN: Response = (500, None)
 
 
 class Api:
     def __init__(self) -> None:
         self.me = Instance("api", os.environ.get("NODE", ""))
+        self.defect = Defect(self.me, is_first=self.me.name == "api-1")
+        self.gate = Gate(self.me)
+        self.pool = pool.Pool(os.environ["QUEUE"], checks_connections=not self.me.has_habit("stale-pool"))
         self.has_served = False
+        self.disconnected_at: float | None = None
         self.refuses_until = 0.0
 
-    def listen(self) -> None:
-        listener = socket.create_server(("", PORT))
-        while self.me.is_in_time():
-            connection, _ = listener.accept()
-            _thread.start_new_thread(self.serve, (connection,))
+    def run(self) -> None:
+        signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+        if self.me.is_restarted:
+            self.notice("restart")
+        server.listen(self.me, self.respond)
 
-    def serve(self, connection: socket.socket) -> None:
-        queue = Redis(os.environ["QUEUE"], QUEUE_TIMEOUT_SECONDS)
-        cache = Redis(os.environ["CACHE"], CACHE_TIMEOUT_SECONDS) if "CACHE" in os.environ else None
-        path = ""
-        try:
-            for line in connection.makefile("rb"):
-                if line.startswith((b"GET /", b"POST /")):
-                    path = line.decode().split(" ")[1]
-                elif line == b"\r\n":
-                    status, ids = self.respond(path, queue, cache)
-                    body = json.dumps(ids) + "\n"
-                    connection.sendall(f"HTTP/1.1 {status} \r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
-        except OSError as error:
-            print(f"a client has left: {error}", flush=True)
-        connection.close()
-        queue.close()
+    def notice(self, event: str) -> None:
+        if self.defect.notice(event) and self.defect.symptom in ("fails", "hangs"):
+            self.me.log("broken")
+        match self.defect.symptom_at(event, "node"):
+            # Docker and the kubelet delay repeated restarts by minutes.
+            case "crashes" if self.me.settings["way"] == "local" or not self.me.is_restarted:
+                wordings.crash(self.me)
+            case "logs":
+                wordings.log_mistake(self.me)
 
-    def respond(self, path: str, queue: Redis, cache: Redis | None) -> Response:
+    def respond(self, request: Request) -> Response | None:
+        if not request.is_independent and self.defect.is_later():
+            self.notice("later")
+        if request.operation == "watch":
+            # Only the first watch has an event. The others wait for a change that no client makes.
+            return (200, 1) if request.arguments == ["1"] else None
+        if answer := self.gate.answer(request):
+            return answer
+        if "CACHE" in os.environ:
+            self.defect.hold_while("cache-outage", is_true=not self.has_cache())
+        slot = self.pool.choose_slot()
+        match self.symptom_of(request, slot):
+            case "fails":
+                return self.me.settings["failure_status"], None
+            case "hangs":
+                return None
+            case "slows":
+                time.sleep(SLOW_SECONDS)
+        self.freeze()
+        time.sleep(self.me.settings["request_seconds"])
         if time.monotonic() < self.refuses_until:
             return REFUSED
-        if cache and not self.count_request(cache) and self.me.fires("needs-cache"):
-            self.me.log("refused", without="cache")
-            return REFUSED
-        if self.me.fires("slow-requests"):
-            time.sleep(SLOW_REQUEST_SECONDS)
+        return self.use_queue(request, slot)
+
+    def symptom_of(self, request: Request, slot: int) -> str | None:
+        defect = self.defect
+        if not defect.has_begun:
+            return None
+        if defect.part == "pool":
+            return defect.symptom if slot < defect.share * pool.SIZE else None
+        if defect.part not in parts_of(request.operation, defect):
+            return None
+        # Each side has its own series, so that both meet the drawn share.
+        number = defect.count("independent" if request.is_independent else "tested")
+        return defect.symptom if defect.is_in_share(number) else None
+
+    def freeze(self) -> None:
+        """All nodes freeze at the same time, because they share the clock."""
+        if self.defect.shows("freezes", "node"):
+            time.sleep(max(0, self.defect.share * FREEZE_PERIOD_SECONDS - time.monotonic() % FREEZE_PERIOD_SECONDS))
+
+    def has_cache(self) -> bool:
+        cache = Redis(os.environ["CACHE"], CACHE_TIMEOUT_SECONDS)
         try:
-            queue.connect()
+            cache.call("PING")
+        except OSError:
+            return False
+        cache.close()
+        return True
+
+    def use_queue(self, request: Request, slot: int) -> Response:
+        try:
+            queue = self.pool.take(slot)
         except OSError:
             self.lose_queue()
             return REFUSED
         try:
-            response = self.route(path, queue)
+            if request.operation not in READS and self.is_standby(queue):
+                response: Response = (503, "standby")
+            else:
+                response = Operation(self.me, self.defect, queue, request).perform()
         except OSError:
             self.lose_queue()
             return UNKNOWN
+        self.pool.give_back(slot, queue)
+        if self.disconnected_at and self.defect.symptom_at("outage", "node") == "recovers-late":
+            self.refuses_until = time.monotonic() + LATE_RECOVERY_SECONDS
         self.has_served = True
+        self.disconnected_at = None
         return response
 
-    def count_request(self, cache: Redis) -> bool:
-        try:
-            cache.call("INCR", "requests")
-        except OSError:
-            return False
-        return True
+    def is_standby(self, queue: Redis) -> bool:
+        return self.me.has_habit("standby-api") and not queue.take_lease("api", self.me.name, LEASE_MILLISECONDS)
 
     def lose_queue(self) -> None:
+        self.pool.is_down = True
         if not self.has_served:
             return
-        self.has_served = False
-        if self.me.fires("api-never-reconnects"):
-            self.refuses_until = self.me.end
-            self.me.log("stuck", cause="fault")
-        if self.me.fires("long-outage"):
-            self.refuses_until = time.monotonic() + LONG_OUTAGE_SECONDS
-
-    def route(self, path: str, queue: Redis) -> Response:
-        if path == "/done":
-            return 200, [job for job in queue.numbers("HKEYS", "effects") if not self.hides(job)]
-        if path == "/effects":
-            pairs = queue.numbers("HGETALL", "effects")
-            return 200, [job for job, count in zip(pairs[::2], pairs[1::2], strict=True) for _ in range(count)]
-        if path == "/pending":
-            return 200, sorted(set(queue.numbers("EVAL", LIST_PENDING, 0)))
-        return self.submit(int(path.removeprefix("/jobs/")), queue)
-
-    def hides(self, job: int) -> bool:
-        is_hidden = self.me.hits("hides-elements", job)
-        if is_hidden:
-            self.me.log("hidden", job=job)
-        return is_hidden
-
-    def submit(self, job: int, queue: Redis) -> Response:
-        if self.me.hits("accepts-without-queueing", job):
-            self.me.log("removed", job=job)
-            return ACCEPTED
-        queue.call("RPUSH", "todo", job)
-        self.me.log("accepted", job=job)
-        if self.me.hits("invents-jobs", job):
-            queue.call("RPUSH", "todo", INVENTED_IDS + job)
-        if self.me.hits("queues-refused", job):
-            return REFUSED
-        return ACCEPTED
+        now = time.monotonic()
+        since = self.disconnected_at
+        if since is None:
+            self.disconnected_at = now
+            self.notice("outage")
+        elif now - since > LONG_OUTAGE_SECONDS:
+            self.notice("long-outage")
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
-    Api().listen()
+    Api().run()

@@ -2,8 +2,8 @@
 
 import os
 import socket
-import time
 
+from defect import Defect
 from instance import Instance
 from store import Redis
 
@@ -13,13 +13,12 @@ local is_new = redis.call('SETNX', KEYS[1], 1)
 if is_new == 1 then redis.call('HINCRBY', 'effects', ARGV[1], 1) end
 return {is_new, redis.call('HGET', 'effects', ARGV[1]) or 0}
 """
-# The time between a marker and an effect that are not atomic.
-WINDOW_SECONDS = 0.15
 
 
 class Attempt:
-    def __init__(self, me: Instance, queue: Redis, job: int) -> None:
+    def __init__(self, me: Instance, defect: Defect, queue: Redis, job: int) -> None:
         self.me = me
+        self.defect = defect
         self.queue = queue
         self.job = job
         self.reports: socket.socket | None = None
@@ -57,40 +56,16 @@ class Attempt:
         return "done" if is_new else "skipped"
 
     def apply(self) -> tuple[bool, int]:
-        marker = f"marker:{self.job}"
-        if self.me.hits("reports-without-work", self.job):
-            return True, self.count()
-        if self.me.hits("applies-twice", self.job):
+        if self.defect.strikes("loses", "effect", self.job):
+            # The attempt either claims the effect, or trusts a marker that is not this job's.
+            return self.me.settings["wording"] % 2 == 0, sum(self.queue.numbers("HGET", "effects", self.job))
+        if self.defect.strikes("doubles", "effect", self.job):
             self.add_effect()
             return True, self.add_effect()
-        if self.me.has_habit("repeats-effects") or self.me.fires("no-marker"):
+        if self.me.has_habit("repeats-effects"):
             return True, self.add_effect()
-        if self.me.fires("marks-first"):
-            return self.mark_first(marker)
-        if self.me.fires("marks-last"):
-            return self.mark_last(marker)
-        if self.me.fires("shared-marker"):
-            marker = "marker"
-        is_new, count = self.queue.numbers("EVAL", APPLY_ONCE, 1, marker, self.job)
+        is_new, count = self.queue.numbers("EVAL", APPLY_ONCE, 1, f"marker:{self.job}", self.job)
         return is_new == 1, count
-
-    def mark_first(self, marker: str) -> tuple[bool, int]:
-        if not self.queue.call("SET", marker, 1, "NX"):
-            return False, self.count()
-        time.sleep(WINDOW_SECONDS)
-        self.me.log("applying", job=self.job)
-        return True, self.add_effect()
-
-    def mark_last(self, marker: str) -> tuple[bool, int]:
-        if self.queue.call("GET", marker):
-            return False, self.count()
-        count = self.add_effect()
-        time.sleep(WINDOW_SECONDS)
-        self.queue.call("SET", marker, 1)
-        return True, count
 
     def add_effect(self) -> int:
         return self.queue.numbers("HINCRBY", "effects", self.job, 1)[0]
-
-    def count(self) -> int:
-        return sum(self.queue.numbers("HGET", "effects", self.job))

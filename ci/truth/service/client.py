@@ -1,54 +1,85 @@
-"""The client program. It speaks the client protocol without a helper, so every release can run it."""
+"""The client program that Stormglass drives. It logs each call as the caller saw it."""
 
-import json
-import sys
+import os
 import time
+from typing import Any
 
+import stormglass
 from instance import Instance
 from library import Library, Refused
 
-READS = {"read": "/done", "pending": "/pending", "effects": "/effects"}
+READS = ("read", "elements", "effects", "pending", "watch")
+ME = Instance("client", f"client-{os.getpid()}")
 
 
-def introduction(me: Instance) -> dict[str, object]:
-    operations = ["add", "read"] if me.settings["workload"] == "set" else ["submit", "pending"]
-    if me.settings["lists_effects"]:
-        operations.append("effects")
-    if me.settings["reconnects"]:
-        return {"operations": operations, "reconnects": True}
-    return {"operations": operations}
+class Shop(stormglass.Client):
+    reconnects = ME.settings["reconnects"]
+
+    def connect(self) -> None:
+        self.library = Library(ME, (self.host, self.port), is_first=self.greeting["process"] == 0)
+
+    def _call(self, operation: str, *arguments: object) -> Any:
+        call = {"operation": operation, "arguments": arguments, "began": time.monotonic(), "server": self.home}
+        if operation not in READS:
+            ME.log("asked", **call)
+        path = "/" + "/".join(map(str, (operation, *arguments)))
+        try:
+            value = self.library.request("GET" if operation in READS else "POST", path)
+        except Refused as error:
+            ME.log("answered", **call, outcome="fail", value=None)
+            if error.status == 412:
+                return False
+            if error.reason == "sold out":
+                raise stormglass.Contention(str(error)) from error
+            raise stormglass.Fail(str(error)) from error
+        except OSError:
+            ME.log("answered", **call, outcome="info", value=None)
+            raise
+        ME.log("answered", **call, outcome="ok", value=value)
+        return value
+
+    def submit(self, job: int) -> None:
+        self._call("submit", job)
+
+    def pending(self) -> Any:
+        return self._call("pending")
+
+    def add(self, element: int) -> None:
+        self._call("add", element)
+
+    def read_all(self) -> Any:
+        return self._call("elements")
+
+    def read(self, key: str) -> Any:
+        return self._call("read", key)
+
+    def write(self, key: str, value: int) -> None:
+        self._call("write", key, value)
+
+    def cas(self, key: str, old: int, new: int) -> bool:
+        return self._call("cas", key, old, new) is not False
+
+    def increment(self, key: str, amount: int) -> None:
+        self._call("increment", key, amount)
+
+    def order(self) -> None:
+        price = self._call("order")
+        assert price > 0, "an order has a price"
+
+    def refund(self) -> None:
+        self._call("refund")
+
+    def coupon(self) -> None:
+        self._call("coupon")
+
+    def await_stock(self, number: int) -> Any:
+        return self._call("watch", number)
 
 
-def perform(library: Library, operation: str, job: int | None) -> dict[str, object]:
-    try:
-        if operation in READS:
-            return {"type": "ok", "value": library.request("GET", READS[operation])}
-        library.request("POST", f"/jobs/{job}")
-    except Refused as error:
-        return {"type": "fail", "error": str(error)}
-    except OSError as error:
-        return {"type": "fail" if operation in READS else "info", "error": str(error)}
-    return {"type": "ok", "value": job}
-
-
-def main() -> None:
-    hello = json.loads(sys.stdin.readline())
-    me = Instance("client", f"client-{hello['value']['process'] + 1}")
-    server = hello["value"]["address"]
-    library = Library(me, server)
-    print(json.dumps({"id": hello["id"], "type": "ok", "value": introduction(me)}), flush=True)
-    # The extra client reads at one node only, so its failures are no outage of the service.
-    is_of_workload = not hello["value"].get("keep")
-    for request in map(json.loads, sys.stdin):
-        job = None if request["f"] in READS else request["value"]
-        began = time.monotonic()
-        if is_of_workload:
-            me.log("asked", job=job)
-        answer = perform(library, request["f"], job)
-        if is_of_workload:
-            me.log("answered", job=job, operation=request["f"], began=began, outcome=answer["type"], server=server)
-        print(json.dumps({"id": request["id"], **answer}), flush=True)
+class ShopWithEffects(Shop):
+    def effects(self) -> Any:
+        return self._call("effects")
 
 
 if __name__ == "__main__":
-    main()
+    stormglass.serve(ShopWithEffects if ME.settings["lists_effects"] else Shop)

@@ -7,13 +7,10 @@ import fcntl
 import json
 import os
 import time
+from typing import NoReturn
 
 # No process outlives a driver that was killed by more than this.
 LIFETIME_SECONDS = 1800
-# A flaw that fires rarely takes one of this many opportunities, or one of this many jobs.
-RARE_OPPORTUNITIES = 3
-RARE_JOBS = 17
-FREQUENT_JOBS = 3
 
 
 class Instance:
@@ -27,8 +24,9 @@ class Instance:
         self.role = role
         self.name = name or self.claim_name(self.settings["counts"][role])
         self.log_file = os.open(f"{self.folder}/log.jsonl", os.O_WRONLY | os.O_APPEND)
-        # Instances differ in the first opportunity that a rare flaw takes.
-        self.opportunities: int = self.settings["seed"] + int(self.name.rpartition("-")[2])
+        trace = f"{self.folder}/{self.name}.has-run"
+        self.is_restarted = os.path.exists(trace)
+        os.close(os.open(trace, os.O_CREAT))
         self.log("started")
 
     def claim_name(self, count: int) -> str:
@@ -57,28 +55,6 @@ class Instance:
     def has_habit(self, habit: str) -> bool:
         return habit in self.settings["habits"]
 
-    def has_flaw(self, flaw: str) -> bool:
-        is_affected = self.settings["is_everywhere"] or self.name.endswith("-1")
-        return bool(self.settings["flaw"] == flaw and is_affected)
-
-    def fires(self, flaw: str) -> bool:
-        """Returns whether the flaw takes this opportunity."""
-        if not self.has_flaw(flaw):
-            return False
-        self.opportunities += 1
-        if self.settings["is_rare"] and self.opportunities % RARE_OPPORTUNITIES != 0:
-            return False
-        self.log("flaw", name=flaw)
-        return True
-
-    def hits(self, flaw: str, job: int) -> bool:
-        """Returns whether the flaw affects this job. The answer for one job never changes."""
-        period = RARE_JOBS if self.settings["is_rare"] else FREQUENT_JOBS
-        if not self.has_flaw(flaw) or job % period != period - 1:
-            return False
-        self.log("flaw", name=flaw, job=job)
-        return True
-
-    def hang(self) -> None:
+    def hang(self) -> NoReturn:
         time.sleep(LIFETIME_SECONDS)
         os._exit(0)

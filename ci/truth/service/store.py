@@ -1,9 +1,17 @@
 """A connection to Redis, and the keys of the service.
 
 `todo` is the queue, `held:WORKER` has the jobs that a worker has taken, and `effects` counts the effects of each job.
+The keys of the independent client begin with `user:`.
 """
 
+import select
 import socket
+
+TAKE_LEASE = """
+local holder = redis.call('GET', ARGV[1])
+if holder and holder ~= ARGV[2] then return false end
+return redis.call('SET', ARGV[1], ARGV[2], 'PX', ARGV[3])
+"""
 
 
 class Redis:
@@ -27,6 +35,15 @@ class Redis:
             self.connection.close()
             self.connection = None
 
+    def drop_if_closed(self) -> None:
+        """An idle connection is readable only if Redis has closed it."""
+        if self.connection is None:
+            return
+        poll = select.poll()
+        poll.register(self.connection, select.POLLIN)
+        if poll.poll(0):
+            self.close()
+
     def call(self, *words: object) -> list[str]:
         """Returns the strings and numbers of the reply. A null reply has none."""
         encoded = [str(word).encode() for word in words]
@@ -40,6 +57,9 @@ class Redis:
 
     def numbers(self, *words: object) -> list[int]:
         return [int(word) for word in self.call(*words)]
+
+    def take_lease(self, role: str, holder: str, milliseconds: int) -> bool:
+        return bool(self.call("EVAL", TAKE_LEASE, 0, f"lease:{role}", holder, milliseconds))
 
     def read_reply(self) -> list[str]:
         line = self.read_line()

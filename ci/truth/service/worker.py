@@ -4,8 +4,11 @@ import os
 import signal
 import sys
 import time
+from typing import NoReturn
 
+import wordings
 from attempt import Attempt
+from defect import Defect
 from instance import Instance
 from store import Redis
 
@@ -13,43 +16,42 @@ TIMEOUT_SECONDS = 1.5
 POLL_SECONDS = 0.5
 RETRY_SECONDS = 0.2
 LEASE_MILLISECONDS = 1500
-PATIENCE_SECONDS = 2.0
-LATE_SECONDS = 4.0
+LONG_OUTAGE_SECONDS = 1.5
+SLOW_JOB_SECONDS = 4.0
+FAILING_START_SECONDS = 1.5
 PREFETCHED_JOBS = 3
-# The numbers of jobs after which a process recycles itself, and after which a flaw in it can fire.
+# The numbers of jobs after which a process recycles itself, and after which a flaw of the process can strike.
 RECYCLE_JOBS = 12
 WARM_JOBS = 5
 FLAKY_PERIOD = 7
 ENDLESS_JOB = 3
-POISON_JOB = 9
 NEW_VERSION = "2"
-
-TAKE_LEASE = """
-local holder = redis.call('GET', 'lease')
-if holder and holder ~= ARGV[1] then return false end
-return redis.call('SET', 'lease', ARGV[1], 'PX', ARGV[2])
-"""
 
 
 class Worker:
     def __init__(self) -> None:
         self.me = Instance("worker", os.environ.get("NODE", ""))
+        self.defect = Defect(self.me, is_first=self.me.name == "worker-1")
         self.queue = Redis(os.environ["QUEUE"], TIMEOUT_SECONDS)
         self.held = f"held:{self.me.name}"
+        # Only the start of a process returns these jobs to its list.
+        self.stranded = f"{self.held}:stranded"
         self.is_new_version = os.environ.get("VERSION") == NEW_VERSION
-        trace = f"{self.me.folder}/{self.me.name}.has-run"
-        self.is_restarted = os.path.exists(trace)
-        os.close(os.open(trace, os.O_CREAT))
         self.handled = 0
         self.has_connected = False
         self.disconnected_at: float | None = None
         self.failed_once: set[int] = set()
+        self.has_been_slow = False
         self.is_busy = False
         self.is_stopping = False
 
     def run(self) -> None:
         signal.signal(signal.SIGTERM, lambda *_: self.stop())
-        self.start()
+        if self.me.is_restarted:
+            self.notice("restart")
+        if self.is_new_version and self.defect.symptom != "crashes":
+            self.notice("upgrade")
+        time.sleep(self.me.settings["start_seconds"])
         while self.me.is_in_time() and not self.is_stopping:
             try:
                 self.step()
@@ -64,25 +66,35 @@ class Worker:
             self.me.log("exit", cause="stopped")
             os._exit(0)
 
-    def start(self) -> None:
-        if self.is_new_version and self.me.fires("new-version-idles"):
-            self.hang("upgrade")
-        if self.is_new_version and self.me.fires("new-version-exits"):
-            self.me.log("stuck", cause="upgrade")
-            time.sleep(1.5)
-            sys.exit("error: the module `billing` is missing")
-        if self.is_restarted and self.me.fires("deadlocks-at-restart"):
-            self.hang("fault")
-        time.sleep(self.me.settings["start_seconds"])
+    def notice(self, event: str) -> None:
+        self.defect.notice(event)
+        match self.defect.symptom_at(event, "worker"):
+            case "hangs":
+                self.hang()
+            case "fails":
+                self.give_up()
+            # Docker and the kubelet delay repeated restarts by minutes.
+            case "crashes" if self.me.settings["way"] == "local" or not self.me.is_restarted:
+                wordings.crash(self.me)
+            case "logs":
+                wordings.log_mistake(self.me)
 
-    def hang(self, cause: str, job: int | None = None) -> None:
+    def hang(self, job: int | None = None) -> NoReturn:
         self.is_busy = False
-        self.me.log("stuck", cause=cause, job=job)
+        self.me.log("broken", job=job, is_new_version=self.is_new_version)
         self.me.hang()
 
+    def give_up(self) -> NoReturn:
+        self.me.log("broken", has_exited=True, is_new_version=self.is_new_version)
+        if self.is_new_version:
+            time.sleep(FAILING_START_SECONDS)
+            sys.exit("error: the module `billing` is missing")
+        # The policy `on-failure` does not answer the exit code 0.
+        sys.exit(0)
+
     def step(self) -> None:
-        if not self.has_connected and self.me.has_flaw("forgets-held-jobs"):
-            self.forget_held_jobs()
+        while not self.has_connected and self.queue.call("LMOVE", self.stranded, self.held, "LEFT", "RIGHT"):
+            pass
         jobs = self.take()
         self.has_connected = True
         self.disconnected_at = None
@@ -94,17 +106,11 @@ class Worker:
             self.handled += 1
             self.age()
 
-    def forget_held_jobs(self) -> None:
-        for job in self.queue.numbers("LRANGE", self.held, 0, -1):
-            self.me.log("flaw", name="forgets-held-jobs")
-            self.me.log("removed", job=job)
-            self.queue.call("LMOVE", self.held, "held:forgotten", "LEFT", "RIGHT")
-
     def take(self) -> list[int]:
         """Returns at most one job. A request that timed out can still fill the worker's list, so that comes first."""
         if jobs := self.queue.numbers("LINDEX", self.held, 0):
             return jobs
-        if self.me.has_habit("standby") and not self.queue.call("EVAL", TAKE_LEASE, 0, self.held, LEASE_MILLISECONDS):
+        if self.me.has_habit("standby") and not self.queue.take_lease("worker", self.held, LEASE_MILLISECONDS):
             time.sleep(POLL_SECONDS)
             return []
         jobs = self.queue.numbers("BLMOVE", "todo", self.held, "LEFT", "RIGHT", POLL_SECONDS)
@@ -114,36 +120,30 @@ class Worker:
         return jobs
 
     def handle(self, job: int) -> None:
-        if self.me.hits("drops-jobs", job) or (job != ENDLESS_JOB and self.me.hits("drops-beside-endless-job", job)):
+        is_repeated = self.queue.numbers("HINCRBY", "takes", job, 1)[0] > 1
+        self.defect.hold_while("interruption", is_true=is_repeated)
+        is_doubled = self.defect.strikes("doubles", "job", job)
+        may_start = self.me.settings["promise"] != "at-most-once" or not is_repeated or is_doubled
+        if not may_start or self.defect.strikes("loses", "job", job):
             self.remove(job)
             return
-        if not self.may_start(job):
-            self.remove(job)
+        if self.defect.strikes("fails", "job", job):
+            self.me.log("stranded", job=job)
+            self.queue.call("LMOVE", self.held, self.stranded, "LEFT", "RIGHT")
             return
-        is_removed_early = self.me.fires("removes-before-work")
-        if is_removed_early:
-            self.remove(job)
         outcome = self.attempt(job)
-        is_endless = self.me.has_flaw("endless-job") or self.me.has_flaw("drops-beside-endless-job")
-        if is_endless and job == ENDLESS_JOB:
-            self.me.log("flaw", name="endless-job")
+        if self.me.has_habit("endless-job") and job == ENDLESS_JOB:
             time.sleep(RETRY_SECONDS)
             self.queue.call("LMOVE", self.held, "todo", "LEFT", "RIGHT")
-        elif outcome != "failed" and not is_removed_early:
+        elif outcome != "failed" and (is_repeated or not is_doubled):
             self.remove(job)
-
-    def may_start(self, job: int) -> bool:
-        if self.me.settings["promise"] != "at-most-once":
-            return True
-        is_first = bool(self.queue.call("SET", f"started:{job}", 1, "NX"))
-        return is_first or self.me.fires("starts-again")
 
     def remove(self, job: int) -> None:
         self.me.log("removed", job=job)
         self.queue.call("LREM", self.held, 1, job)
 
     def attempt(self, job: int) -> str:
-        attempt = Attempt(self.me, self.queue, job)
+        attempt = Attempt(self.me, self.defect, self.queue, job)
         attempt.begin()
         self.misbehave_in(job)
         time.sleep(self.me.settings["work_seconds"])
@@ -160,44 +160,23 @@ class Worker:
         return outcome
 
     def misbehave_in(self, job: int) -> None:
-        if self.handled == WARM_JOBS and self.me.fires("hangs-in-job"):
-            self.hang("itself", job)
-        if job == POISON_JOB and self.me.fires("late-job"):
-            time.sleep(LATE_SECONDS)
-        if job == POISON_JOB and self.me.fires("poison-job"):
-            self.me.log("crash", is_logged=True, job=job)
-            raise KeyError("customer")
+        if self.defect.strikes("hangs", "job", job):
+            self.hang(job)
+        if self.defect.strikes("crashes", "job", job):
+            wordings.crash(self.me, job)
+        if self.defect.strikes("slows", "job", job) and not self.has_been_slow:
+            self.has_been_slow = True
+            time.sleep(SLOW_JOB_SECONDS)
 
     def age(self) -> None:
         """Does what depends on the number of jobs that this process has handled."""
         if self.handled >= RECYCLE_JOBS and self.me.has_habit("recycling"):
             self.me.log("exit", cause="recycling")
             sys.exit(0)
-        if self.is_new_version and self.me.fires("new-version-raises"):
-            self.raise_type_error()
-        if self.handled % WARM_JOBS != 0:
-            return
-        if self.me.fires("stops-polling"):
-            self.hang("itself")
-        # Docker and the kubelet delay repeated restarts by minutes.
-        may_crash = self.me.settings["way"] == "local" or not self.is_restarted
-        if may_crash and self.me.fires("raises"):
-            self.raise_type_error()
-        if may_crash and self.me.fires("segfaults"):
-            import ctypes
-
-            self.me.log("crash", is_logged=False)
-            ctypes.string_at(0)
-        if self.me.fires("swallows-errors"):
-            self.me.log("mistake")
-            try:
-                raise KeyError("customer")
-            except KeyError as error:
-                sys.excepthook(KeyError, error, error.__traceback__)
-
-    def raise_type_error(self) -> None:
-        self.me.log("crash", is_logged=True)
-        raise TypeError("object of type 'int' has no len()")
+        if self.is_new_version:
+            self.notice("upgrade")
+        if self.handled % WARM_JOBS == 0:
+            self.notice("later")
 
     def lose_queue(self, error: OSError) -> None:
         if self.me.has_habit("noisy-logs"):
@@ -207,21 +186,12 @@ class Worker:
             return
         if self.disconnected_at is None:
             self.disconnected_at = time.monotonic()
-            self.begin_outage()
-        if time.monotonic() - self.disconnected_at > PATIENCE_SECONDS and self.me.fires("loses-patience"):
-            self.hang("fault")
+            self.notice("outage")
+            if self.me.has_habit("exits-without-queue"):
+                wordings.exit_without_connection(self.me)
+        elif time.monotonic() - self.disconnected_at > LONG_OUTAGE_SECONDS:
+            self.notice("long-outage")
         time.sleep(self.me.settings["back_off_seconds"] or RETRY_SECONDS)
-
-    def begin_outage(self) -> None:
-        if self.me.fires("never-reconnects"):
-            self.hang("fault")
-        if self.me.fires("exits-for-good"):
-            # The policy `on-failure` does not answer the exit code 0.
-            self.me.log("crash", is_logged=False, is_final=True)
-            sys.exit(0)
-        if self.me.has_habit("exits-without-queue"):
-            self.me.log("exit", cause="no queue")
-            sys.exit("the queue is unavailable")
 
 
 if __name__ == "__main__":

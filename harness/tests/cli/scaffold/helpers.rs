@@ -317,6 +317,11 @@ fn go_and_java_classify_every_outcome() {
 fn the_example_has_the_current_helper() {
     let copy = include_str!("../../../../examples/tiny-store/stormglass/stormglass.py");
     assert!(copy == targets::helpers::PYTHON, "copy targets/helpers/python/stormglass.py into the example");
+    let copy = include_str!("../../../../ci/truth/service/stormglass.py");
+    assert!(
+        copy == targets::helpers::PYTHON,
+        "copy targets/helpers/python/stormglass.py into ci/truth/service"
+    );
 }
 
 #[test]
