@@ -72,7 +72,7 @@ pub(crate) fn by_model(
     answer: ValueRef<'_>,
 ) -> Result<(), Mismatch> {
     let operation = Recorded {
-        call: 0,
+        call: Recorded::UNRECORDED,
         completion: Some(1),
         process: Process::NEMESIS,
         f,
@@ -82,11 +82,7 @@ pub(crate) fn by_model(
         key: None,
     };
     match model.decode(&operation) {
-        // There is no history yet, so remove the references to one from the message.
-        Err(DecodeError { position: 1, problem }) => {
-            let problem = problem.trim_end_matches(" correct the history").trim_end_matches([',', ';']);
-            Err(Mismatch::new(problem.replacen(" at event 0,", ",", 1)))
-        }
+        Err(DecodeError { position: 1, problem }) => Err(Mismatch::new(problem)),
         _ => Ok(()),
     }
 }

@@ -364,6 +364,9 @@ pub struct Recorded<'h> {
 }
 
 impl<'h> Recorded<'h> {
+    /// The `call` of an operation whose answer is checked before it is recorded.
+    pub(crate) const UNRECORDED: usize = usize::MAX;
+
     /// Wraps an operation without removing a key.
     pub fn new(operation: &Operation<'h>) -> Self {
         let status = operation.status();
@@ -387,6 +390,18 @@ impl<'h> Recorded<'h> {
     /// Creates an error that points to the completion.
     pub fn bad_completion(&self, problem: impl Into<String>) -> DecodeError {
         DecodeError { position: self.completion.unwrap_or(self.call), problem: problem.into() }
+    }
+
+    /// Returns these words of an error, unless there is no history yet to which they could refer.
+    #[cfg(feature = "linearizability")]
+    pub(crate) fn if_recorded<'t>(&self, words: &'t str) -> &'t str {
+        if self.call == Self::UNRECORDED { "" } else { words }
+    }
+
+    /// Creates the error for a result that does not fit its request.
+    #[cfg(feature = "linearizability")]
+    pub(crate) fn bad_result(&self, problem: String) -> DecodeError {
+        self.bad_completion(problem + self.if_recorded("; correct the history"))
     }
 }
 

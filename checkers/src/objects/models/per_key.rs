@@ -117,17 +117,17 @@ impl<M: Model> Model for PerKey<M> {
             Some(result) => match result.as_pair() {
                 Some((same, inner)) if same == key => Some(inner),
                 _ => {
-                    return Err(operation.bad_completion(format!(
-                        "`{}` of key {key} must return [{key}, value], not {result}; correct the history",
+                    return Err(operation.bad_result(format!(
+                        "`{}` of key {key} must return [{key}, value], not {result}",
                         operation.f
                     )));
                 }
             },
         };
         if operation.f == "read" && operation.result.is_some_and(ValueRef::is_nil) {
-            return Err(operation.bad_completion(format!(
-                "`read` of key {key} must return [{key}, value], not null; correct the history"
-            )));
+            return Err(
+                operation.bad_result(format!("`read` of key {key} must return [{key}, value], not null"))
+            );
         }
         let decoded = self.inner.decode(&Recorded { argument, result, key: Some(key), ..*operation })?;
         Ok(decoded.map(|Decoded { key: inner, input, output }| {

@@ -142,18 +142,20 @@ where
 /// accepted as an acknowledgement.
 pub(super) fn repeats_argument(operation: &Recorded<'_>) -> Result<(), DecodeError> {
     let (f, argument) = (operation.f, operation.argument);
+    let place = || operation.if_recorded(&format!(" at event {}", operation.call)).to_owned();
     match operation.result {
         Some(result) if f == "cas" && result.as_bool() == Some(false) => {
             Err(operation.bad_completion(format!(
-                "`cas` was invoked with {argument} at event {}, and its `ok` has false; an `ok` must repeat \
+                "`cas` was invoked with {argument}{}, and its `ok` has false; an `ok` must repeat \
                  the value or have null, so record a failed comparison as `fail`",
-                operation.call
+                place()
             )))
         }
         Some(result) if !result.is_nil() && result != argument => Err(operation.bad_completion(format!(
-            "`{f}` was invoked with {argument} at event {}, and its `ok` has {result}; \
-             an `ok` must repeat the value or have null, correct the history",
-            operation.call
+            "`{f}` was invoked with {argument}{}, and its `ok` has {result}; \
+             an `ok` must repeat the value or have null{}",
+            place(),
+            operation.if_recorded(", correct the history")
         ))),
         _ => Ok(()),
     }

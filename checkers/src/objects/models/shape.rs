@@ -15,10 +15,8 @@ pub(super) fn answer<'h>(operation: &Recorded<'h>) -> Result<Option<ValueRef<'h>
     match (operation.fate, operation.result) {
         (OpStatus::Ok, None) => {
             let key = operation.key.unwrap_or(ValueRef::NIL);
-            Err(operation.bad_completion(format!(
-                "`{}` of key {key} must return [{key}, value], not null; correct the history",
-                operation.f
-            )))
+            Err(operation
+                .bad_result(format!("`{}` of key {key} must return [{key}, value], not null", operation.f)))
         }
         (OpStatus::Ok, some) => Ok(some),
         _ => Ok(None),
@@ -74,8 +72,8 @@ pub(super) fn unknown_function(operation: &Recorded<'_>, model: &str, supported:
 /// Reports a result of the wrong shape.
 pub(super) fn bad_answer(operation: &Recorded<'_>, needs: &str) -> DecodeError {
     let answered = operation.result.unwrap_or(ValueRef::NIL);
-    operation.bad_completion(format!(
-        "`{}` with {} must return {needs}, not {answered}; correct the history",
+    operation.bad_result(format!(
+        "`{}` with {} must return {needs}, not {answered}",
         operation.f, operation.argument
     ))
 }

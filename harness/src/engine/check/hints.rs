@@ -51,7 +51,7 @@ fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Op
                 match (found.operations.len() == 1).then(|| restated(call, found.key.as_ref()))? {
                     Some(sentence) => found.sentence = sentence,
                     // A string built by appends has no single write to look for.
-                    None if found.sentence.ends_with("nothing had written") => {}
+                    None if respects_time && checker.state().is_some_and(|state| holds_values(&state)) => {}
                     None => return None,
                 }
             }
@@ -67,6 +67,13 @@ fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Op
     let hint = other_type(history, call, key).or_else(initial)?;
     *sentence = format!("{}; {hint}", sentence.trim_end_matches(INITIAL).trim_end_matches(['.', ';', ' ']));
     Some(())
+}
+
+fn holds_values(state: &State) -> bool {
+    match state {
+        State::PerKey(inner) => holds_values(inner),
+        _ => matches!(state, State::Register | State::VersionedKv),
+    }
 }
 
 /// Suggests `--initial` if a counter's first read is wrong. Counter values are computed, so there is no

@@ -45,12 +45,15 @@ impl Statement {
 }
 
 impl Disagreement {
+    /// The subject of a fact whose key is the hash of a transaction. Findings are known by these words.
+    pub const DECISION: &str = "the decision on the transaction with the hash";
+
     /// Returns words such as `entry 7`.
     pub fn topic(&self) -> String {
-        // A hash tells a reader nothing. The subject keeps its words, because findings are known by them.
-        match self.subject.strip_suffix(" with the hash") {
-            Some(subject) => subject.replace("on the ", "on a "),
-            None => format!("{} {}", self.subject, self.key),
+        match self.subject {
+            // A hash tells a reader nothing.
+            Self::DECISION => "the decision on a transaction".to_owned(),
+            subject => format!("{subject} {}", self.key),
         }
     }
 

@@ -166,7 +166,7 @@ impl Participant {
         if !work.is_read_only() {
             io.put("finished", &id, &(work.label, commits));
             io.agree_that(
-                "the decision on the transaction with the hash",
+                serving::simulator::Disagreement::DECISION,
                 serving::simulator::Digest::of(id),
                 commits,
                 format_args!("{} {}", state(commits), Name(id, work.label)),
