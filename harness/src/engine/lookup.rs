@@ -113,5 +113,5 @@ pub fn workload_by_name(name: &str) -> Result<Box<dyn Workload>, PlanError> {
 pub(crate) fn log_rules(target: &dyn Adapter) -> LogRules {
     let hunting = target.capabilities().hunting;
     let settings = hunting.map(|it| it.hunt_settings()).unwrap_or_default();
-    LogRules { errors: settings.log_errors, ignore: settings.log_ignore, fail: false }
+    LogRules { errors: settings.log_errors, ignore: settings.log_ignore, ..LogRules::default() }
 }

@@ -322,7 +322,12 @@ impl Plan {
         Ok(Plan {
             resilience,
             stop_at: may_stop.then(|| args.stop_at.clone()),
-            log_rules: LogRules { fail: args.fail_on_log_errors, ..log_rules(target.as_ref()) },
+            log_rules: LogRules {
+                fail: args.fail_on_log_errors,
+                // A test may provoke an exception on purpose.
+                counts_caught: args.fail_on_log_errors && !args.is_driven,
+                ..log_rules(target.as_ref())
+            },
             uses_proxy: proxy::is_used(capabilities, args.no_proxy, &fault_plan)?,
             backend,
             target,

@@ -68,6 +68,9 @@ const UNCAUGHT: [&str; 7] = [
     "nhandled exception",
     "ncaught exception",
 ];
+/// These show a mistake as often as a refusal. A refusal with a type of its own is never in doubt.
+const GENERAL: [&str; 5] =
+    ["NotImplementedError", "OverflowError", "RuntimeError", "StopIteration", "ValueError"];
 /// Both texts that join the tracebacks of a chain have this.
 pub(super) const CHAINED: &str = "above exception";
 /// The lines that may stand between such a text and its traceback.
@@ -202,11 +205,14 @@ impl Scanner<'_> {
         self.is_uncaught = self.since_heading <= HEADING_LINES;
         let is_caught = first.contains(PYTHON) && is_caught_lookup(rest);
         let is_mistake = !is_caught && MISTAKES.iter().any(|name| error.line.starts_with(name));
+        let counts_anyway =
+            self.rules.counts_caught && GENERAL.iter().any(|name| error.line.starts_with(name));
         error.may_be_handled = first.contains(PYTHON)
             && (!self.is_uncaught || is_caught)
             && !is_wanted
             && !has_any(&error.line, wanted)
-            && !is_mistake;
+            && !is_mistake
+            && !counts_anyway;
         let is_exception = first.contains(PYTHON) || first.contains("Exception in thread \"");
         let is_lost_link = is_exception && is_lost_connection(&error.line);
         let is_io = is_lost_link || CAUSED_BY_FAULTS.iter().any(|text| error.line.contains(text));
@@ -361,6 +367,20 @@ mod tests {
             fingerprints(&log, &LogRules::default()),
             ["AttributeError: 'OSError' has no text at a.py:1"]
         );
+    }
+
+    #[test]
+    fn a_caught_exception_of_a_general_type_counts_if_the_user_asks_for_logged_errors() {
+        for (exception, counts_caught, is_error) in [
+            ("ValueError: timeout must not be negative", true, true),
+            ("ValueError: timeout must not be negative", false, false),
+            ("RuntimeError: connection refused", true, false),
+            ("shop.SoldOut: no more lamps", true, false),
+        ] {
+            let log = format!("{PYTHON}\n  File \"a.py\", line 1, in f\n{exception}\n");
+            let errors = find(log.as_bytes(), &LogRules { counts_caught, ..LogRules::default() });
+            assert_eq!(errors.iter().any(|error| !error.may_be_handled), is_error, "{exception}");
+        }
     }
 
     #[test]

@@ -141,6 +141,9 @@ pub struct LogRules {
     pub ignore: Vec<String>,
     /// Whether an error makes the run invalid.
     pub fail: bool,
+    /// Whether Python's general exceptions are errors also if the server has caught them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub counts_caught: bool,
 }
 
 /// A setting of the server that the target changed.
