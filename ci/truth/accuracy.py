@@ -37,7 +37,7 @@ def reported_ms(results: dict[str, Any]) -> dict[str, float]:
     figures = {}
     if "max-outage" in measured:
         figures[OUTAGE] = measured["max-outage"] or 0
-    if p99_ms := measured.get("max-latency") or latency.get("p99_ms"):
+    if p99_ms := measured.get("max-latency") or results.get("due_p99_ms") or latency.get("p99_ms"):
         figures[P99] = p99_ms
     return figures
 

@@ -101,3 +101,32 @@ fn the_requests_that_were_due_before_quick_errors_did_not_wait_for_a_success() {
         .check()
         .assert_kept();
 }
+
+#[test]
+fn a_wait_of_the_only_client_of_a_node_leaves_the_limit_unproven() {
+    let run = |wait: u64| {
+        let answer = move |it: &Turn| match (it.client, it.time) {
+            (3, _) => Answer::Idle,
+            (1, 10_000..10_400) => Answer::Ok(wait),
+            _ => OK,
+        };
+        limited(95.0).with_plan("rate", 10.into()).with_plan("concurrency", 3.into()).load(answer).check()
+    };
+    run(20_000).says("reason", "raise --concurrency to 4").has_status("unproven");
+    run(300).assert_kept();
+}
+
+#[test]
+fn a_run_without_a_limit_on_latency_reports_that_of_the_requests_that_were_due() {
+    let run = Stored::with_limit(json!({"kind": "max-outage", "ms": 60_000})).with_plan("rate", 10.into());
+    let frozen =
+        |it: &Turn| if (16_000..20_000).contains(&it.time) { Answer::Ok(20_000 - it.time) } else { OK };
+    let results = run.load(frozen).check().0;
+    assert_eq!(results["stats"]["all"]["ok"]["latency"]["p99_ms"], 1.0);
+    // A hundredth of the minute is the first 0.6 s of the freeze.
+    assert!(
+        (3_200.0..3_600.0).contains(&results["due_p99_ms"].as_f64().unwrap()),
+        "{}",
+        results["due_p99_ms"]
+    );
+}

@@ -33,8 +33,10 @@ use crate::judgement::observation::Observation;
 use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::recovery;
 use crate::judgement::rules::timeouts::Timeouts;
+use crate::judgement::service::latency::Latencies;
+use crate::judgement::service::unsent::Freezes;
 use crate::judgement::service::wording::is_refused_connection;
-use crate::judgement::service::{Request, ServiceRecord};
+use crate::judgement::service::{NOTICEABLE, Request, ServiceRecord};
 pub use crate::record::addresses::Addresses;
 use crate::record::check_results::{MAIN_ERROR, SERVICE};
 use crate::record::deployment::{Deployment, deployment_of};
@@ -77,6 +79,8 @@ pub struct Overview {
     pub(crate) server_events: Vec<Event>,
     pub(crate) outages: Vec<Outage>,
     pub(crate) outages_omitted: usize,
+    /// The p99 latency of a real run's load, with its slow failures and the requests that were due.
+    pub(crate) due_p99_ms: Option<f64>,
     /// The exits and the errors in logs.
     pub(crate) observations: Vec<Observation>,
     /// Counts the excused observations and outages that no fault explains.
@@ -175,6 +179,7 @@ impl Overview {
             server_events: events::describe(&outside, &addresses, clock),
             outages,
             outages_omitted,
+            due_p99_ms: due_p99_ms(&service),
             observations,
             unexplained,
             errors: errors::count(service.failures(), &addresses),
@@ -284,6 +289,14 @@ pub fn clarify(results: &mut RunResults, history: &History, log: &NemesisLog) {
             service.details.insert(MAIN_ERROR.to_owned(), first.error.as_str().into());
         }
     }
+}
+
+fn due_p99_ms(service: &ServiceRecord<'_>) -> Option<f64> {
+    if service.plan.is_simulated() {
+        return None;
+    }
+    let (latency, _) = Latencies::of(service, Freezes::Certain)?.at(99.0, NOTICEABLE)?.worst();
+    Some(latency as f64 / 1e6)
 }
 
 fn listed_invariant(results: &RunResults) -> Option<Failure> {

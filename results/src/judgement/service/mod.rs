@@ -7,6 +7,7 @@
 //! | `wording` | the code and the words of an error |
 //! | `guesses` | the errors that look like an application's usual refusals |
 //! | `outages`, `pauses` | the outages of a part, each with two bounds. Limits, the summary and the metrics read them |
+//! | `latency`, `unsent` | the percentiles of the latencies, with the requests that were due while every client waited |
 //! | `shares` | the share of successes of each part, before the faults and since. A run keeps it while it goes on |
 //! | `stalls` | the time in which the harness itself did not run |
 //!
@@ -15,11 +16,13 @@
 
 pub(crate) mod answers;
 mod guesses;
+pub(crate) mod latency;
 pub(crate) mod measure;
 pub(crate) mod outages;
 mod pauses;
 pub(crate) mod shares;
 pub(crate) mod stalls;
+pub(crate) mod unsent;
 pub(crate) mod wording;
 
 use std::borrow::Cow;
@@ -38,6 +41,8 @@ use measure::{ProgressMeasure, ProgressRules};
 pub(crate) const SECOND: u64 = 1_000_000_000;
 /// An answer that takes this long counts as delayed.
 pub(crate) const DELAYED: u64 = SECOND;
+/// Without a limit on latency, a shorter wait is not worth a report.
+pub(crate) const NOTICEABLE: u64 = SECOND / 10;
 
 /// A system can serve one kind of request and refuse the other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -149,7 +154,7 @@ impl<'h> ServiceRecord<'h> {
             ServiceRecord { log, plan, all: Vec::new(), guessed: Vec::new(), judged, ends_unserved: false };
         let rules = ProgressRules::of(history, log);
         let is_problem = |(_, call, end): (usize, EventRef<'_>, EventRef<'_>)| {
-            !answers::is_served(&end) || end.time.saturating_sub(call.time) >= DELAYED
+            !answers::is_served(&end) || end.time.saturating_sub(call.time) >= NOTICEABLE
         };
         if plan.limits.is_empty() && !completed(history, rules.measure).any(is_problem) {
             return record;

@@ -8,7 +8,9 @@ mod terminal;
 use std::fmt::Write as _;
 
 use crate::account::overview::Overview;
+use crate::judgement::service::NOTICEABLE;
 use crate::record::exit_code;
+use crate::record::limits::Limit;
 use crate::record::measurements::{LimitStatus, Measurement};
 use crate::record::run_results::RunResults;
 use crate::text::{shorten, visible};
@@ -90,8 +92,19 @@ impl FullSummary<'_> {
         if let Some((f, latency)) = stats.busiest() {
             let f = shorten(&visible(f), 20);
             let _ = write!(line, "; {f} p50 {:.1} ms, p99 {:.1} ms", latency.p50_ms, latency.p99_ms);
+            if let Some(due_ms) = self.due_p99_ms_beside(latency.p99_ms) {
+                let _ = write!(line, "; p99 of all due {due_ms:.0} ms");
+            }
         }
         line
+    }
+
+    /// Returns the latency that users would have met, if that of the successes hides it and no limit shows it.
+    fn due_p99_ms_beside(&self, of_successes_ms: f64) -> Option<f64> {
+        let is_on_latency = |it: &Measurement| matches!(it.limit, Limit::MaxLatency { .. });
+        let has_limit = Measurement::all(self.results).iter().any(is_on_latency);
+        let hidden_above_ms = 2.0 * of_successes_ms + NOTICEABLE as f64 / 1e6;
+        self.overview.due_p99_ms.filter(|due_ms| !has_limit && *due_ms > hidden_above_ms)
     }
 
     /// Returns what the run measured for each of its limits.

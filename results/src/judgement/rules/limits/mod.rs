@@ -5,13 +5,11 @@
 //! |---|---|
 //! | `jobs` | the reports of the workers, as requests |
 //! | `outage`, `latency`, `optional_roles` | one limit each |
-//! | `unsent` | the requests that were due while every client waited |
 
 mod jobs;
 mod latency;
 mod optional_roles;
 mod outage;
-mod unsent;
 
 use std::collections::BTreeMap;
 

@@ -5,16 +5,24 @@
 
 use checkers::internal::cold;
 
-use super::Run;
-use crate::judgement::service::{Request, SECOND};
+use super::{Request, SECOND, ServiceRecord};
 
 /// Answers arrive together if they are at most this part of their wait apart.
 const TOGETHER: u64 = 50;
 /// Bounds the memory if the server was frozen nearly all the time.
 const MAX_UNSENT: usize = 1 << 20;
 
+/// The waits that count as freezes.
+#[derive(Clone, Copy)]
+pub(crate) enum Freezes {
+    /// Those of several clients.
+    Certain,
+    /// Also those of a node's only client, which cannot tell a freeze from a slow request.
+    Possible,
+}
+
 /// A request that no client was free to send. Times are in ns.
-pub(super) struct Unsent {
+pub(crate) struct Unsent {
     pub(super) due: u64,
     pub(super) answered: u64,
     /// The index of a request that waited in its place.
@@ -31,12 +39,12 @@ struct Freeze {
 }
 
 /// `sent` are the requests of the load, in order.
-pub(super) fn of(run: &Run<'_>, sent: &[Request<'_>]) -> Vec<Unsent> {
+pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freezes) -> Vec<Unsent> {
     // At full speed, nothing is due.
-    let Some(rate) = run.plan.rate.filter(|rate| *rate > 0.0) else { return Vec::new() };
-    let clients = run.plan.concurrency.unwrap_or(0) as usize;
+    let Some(rate) = record.plan.rate.filter(|rate| *rate > 0.0) else { return Vec::new() };
+    let clients = record.plan.concurrency.unwrap_or(0) as usize;
     let span = sent.first().zip(sent.last()).map_or(0, |(first, last)| last.from - first.from);
-    let of_all = freezes(run, sent, clients, |_| true);
+    let of_all = freezes(record, sent, which, clients, |_| true);
     let frozen: u64 = of_all.iter().map(|freeze| freeze.to - freeze.from).sum();
     // A workload or too few clients can keep the load below its rate.
     let usual_interval = span.saturating_sub(frozen) / sent.len().max(1) as u64;
@@ -53,30 +61,37 @@ pub(super) fn of(run: &Run<'_>, sent: &[Request<'_>]) -> Vec<Unsent> {
     };
     of_all.iter().for_each(|freeze| add(freeze, interval, &[]));
     // Our other clients take over the requests of a frozen node, but its users cannot. A database's client may.
-    let nodes = run.plan.roles.first().filter(|role| role.is_own).map_or(0, |role| role.nodes.len());
+    let nodes = record.plan.roles.first().filter(|role| role.is_own).map_or(0, |role| role.nodes.len());
     for node in (0..nodes).filter(|_| nodes > 1) {
         let its_clients = (node..clients).step_by(nodes).count();
-        for freeze in freezes(run, sent, its_clients, |request| request.client as usize % nodes == node) {
+        for freeze in
+            freezes(record, sent, which, its_clients, |request| request.client as usize % nodes == node)
+        {
             add(&freeze, interval.saturating_mul(nodes as u64), &of_all);
         }
     }
     unsent
 }
 
-/// Returns the times in which all of these clients waited. One alone cannot tell a freeze from a slow request.
+/// Returns the times in which all of these clients waited.
 fn freezes(
-    run: &Run<'_>,
+    record: &ServiceRecord<'_>,
     sent: &[Request<'_>],
+    which: Freezes,
     clients: usize,
     is_theirs: impl Fn(&Request<'_>) -> bool,
 ) -> Vec<Freeze> {
-    if clients < 2 {
+    let witnesses = match which {
+        Freezes::Possible if clients == 1 => 1,
+        _ => (clients / 2).max(2),
+    };
+    if clients < witnesses {
         return Vec::new();
     }
-    let longest_wait = run.plan.op_timeout_ms.map_or(u64::MAX, |ms| ms.saturating_mul(1_000_000));
+    let longest_wait = record.plan.op_timeout_ms.map_or(u64::MAX, |ms| ms.saturating_mul(1_000_000));
     // An error is an answer too, unless it is a timeout. A client program's comes a little early.
     let is_answered = |it: &&Request<'_>| it.is_served() || it.latency() < longest_wait / 10 * 7;
-    let answered = run.service.requests().iter().filter(|it| is_theirs(it)).filter(is_answered);
+    let answered = record.requests().iter().filter(|it| is_theirs(it)).filter(is_answered);
     let mut answers = Vec::from_iter(answered.map(|request| request.to));
     answers.sort_unstable();
     let mut waiting: Vec<usize> = Vec::new();
@@ -97,7 +112,7 @@ fn freezes(
             let Request { is_timed, is_blocking, to, .. } = sent[*it];
             is_timed && !is_blocking && to <= answered.saturating_add(tolerance.min(answered - request.from))
         });
-        if held.len() >= (clients / 2).max(2) {
+        if held.len() >= witnesses {
             cold::sort_by_key(&mut held, |it| sent[*it].latency());
             freezes.push(Freeze { from: request.from, to, answered, witness: held[held.len() - 1] });
         }
