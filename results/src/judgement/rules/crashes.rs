@@ -1,5 +1,7 @@
 //! An exit without an excuse is a failure. It violates no consistency guarantee, but the run is not `valid`.
 
+mod children;
+
 use std::collections::BTreeSet;
 
 use checkers::CheckResult;
@@ -14,9 +16,9 @@ use crate::judgement::observation::ExcuseRule;
 use crate::record::crash_cause::CrashCause;
 use crate::record::nemesis::events::phase;
 use crate::record::nemesis::{Crash, NemesisLog};
-use crate::record::server_reports::ServerReports;
 use crate::record::server_reports::logs::{self, LogError};
 use crate::record::server_reports::simulated_line::SimulatedLine;
+use crate::record::server_reports::{ServerReports, child_crashes};
 use crate::text::shorten;
 use crate::text::stable::stable;
 
@@ -34,7 +36,11 @@ struct Explained<'a> {
 /// Returns `unknown` if an exit has no excuse.
 pub(crate) fn check(exits: &[Exit<'_>], log: &NemesisLog, reports: &ServerReports) -> Option<CheckResult> {
     let crashes: Vec<&Exit<'_>> = exits.iter().filter(|exit| exit.excuse.is_none()).collect();
-    let first = crashes.first()?;
+    let of_children = children::crashes(exits, log, reports);
+    let Some(first) = crashes.first() else {
+        let reason = of_children.first()?.sentence.clone();
+        return Some(Failure::attach(&of_children, CheckResult::unknown("exit status", reason)));
+    };
     let others = match crashes.len() {
         1 => String::new(),
         n => format!(", followed by {} more", n - 1),
@@ -46,7 +52,7 @@ pub(crate) fn check(exits: &[Exit<'_>], log: &NemesisLog, reports: &ServerReport
     };
     let nodes: BTreeSet<&str> = crashes.iter().map(|exit| exit.crash.node.as_str()).collect();
     let failures: Vec<Failure> =
-        nodes.into_iter().flat_map(|node| of_node(&crashes, log, node, reports)).collect();
+        nodes.into_iter().flat_map(|node| of_node(&crashes, log, node, reports)).chain(of_children).collect();
     let details = |exit: &&Exit<'_>| {
         let Crash { node, status, log_tail, .. } = exit.crash;
         json!({"node": node, "status": status, "log_tail": log_tail})
@@ -57,7 +63,9 @@ pub(crate) fn check(exits: &[Exit<'_>], log: &NemesisLog, reports: &ServerReport
 
 /// Returns the fingerprints of the errors in a node's log that belong to its exits.
 pub(super) fn logged_causes(exits: &[Exit<'_>], node: &str, reports: &ServerReports) -> BTreeSet<String> {
-    let mut causes = BTreeSet::new();
+    let errors = reports.logs.get(node).into_iter().flat_map(|log| &log.errors);
+    let of_children = errors.filter(|error| child_crashes::signal(&error.line).is_some());
+    let mut causes = BTreeSet::from_iter(of_children.map(|error| error.fingerprint.clone()));
     for exit in exits.iter().filter(|exit| exit.crash.node == node && !is_orderly(&exit.cause)) {
         let Exit { crash, cause, .. } = exit;
         let is_by_fault = exit.excuse.as_ref().is_some_and(|excuse| excuse.rule == ExcuseRule::Fault);

@@ -4,12 +4,13 @@ use std::io::Read;
 
 use memchr::{memmem, memrchr};
 
+use super::child_crashes;
 use super::connection_errors::{MISTAKES, RUST, is_lost_connection};
 use super::simulated_line::SimulatedLine;
+use super::tracebacks::{CHAINED, PYTHON, bare, names_exception};
 use crate::record::stored_plan::LogRules;
 use crate::text::shorten;
 use crate::text::stable::{source_position, stable};
-use crate::text::stack_trace::{in_group, without_process_name};
 
 /// A log of any length is read in blocks of this size.
 const BLOCK_BYTES: usize = 1 << 20;
@@ -24,7 +25,6 @@ const REPORT_LINES: usize = 60;
 const TRACEBACK_LINES: usize = 1000;
 const MAX_LINE_CHARS: usize = 400;
 
-pub(super) const PYTHON: &str = "Traceback (most recent call last):";
 /// Go writes these at the start of a line. Elsewhere they occur in ordinary messages.
 const AT_START: [&str; 2] = ["panic: ", "fatal error: "];
 const ANYWHERE: [&str; 9] = [
@@ -71,8 +71,6 @@ const UNCAUGHT: [&str; 7] = [
 /// These show a mistake as often as a refusal. A refusal with a type of its own is never in doubt.
 const GENERAL: [&str; 5] =
     ["NotImplementedError", "OverflowError", "RuntimeError", "StopIteration", "ValueError"];
-/// Both texts that join the tracebacks of a chain have this.
-pub(super) const CHAINED: &str = "above exception";
 /// The lines that may stand between such a text and its traceback.
 const HEADING_LINES: usize = 3;
 /// Frames that are not in the server's own code.
@@ -108,6 +106,8 @@ pub(crate) struct LogErrors {
     /// Those without a mitigation. The last may also be one that may be handled, because it can explain a crash.
     pub(crate) errors: Vec<LogError>,
     pub(crate) mitigated: Vec<(LogError, Mitigation)>,
+    /// The mistakes that have ended a process of Node.js, which may be the server or its child.
+    pub(crate) fatal: Vec<LogError>,
 }
 
 impl LogError {
@@ -159,12 +159,6 @@ struct Scanner<'a> {
     is_uncaught: bool,
 }
 
-/// Removes the name of a process, and the margin of a Python `ExceptionGroup`.
-fn bare(line: &str) -> &str {
-    let line = without_process_name(line);
-    in_group(line).unwrap_or(line)
-}
-
 fn has_any(line: &str, texts: &[String]) -> bool {
     texts.iter().any(|text| line.contains(text))
 }
@@ -173,8 +167,12 @@ impl Scanner<'_> {
     /// Finds the reports that begin before `end`.
     fn scan(&mut self, buffer: &[u8], end: usize) {
         // Every run reads its logs, and most have no report.
-        let mut markers =
-            AT_START.into_iter().chain(ANYWHERE).chain(self.rules.errors.iter().map(String::as_str));
+        let mut markers = AT_START
+            .into_iter()
+            .chain(ANYWHERE)
+            .chain(child_crashes::REPORTS)
+            .chain([child_crashes::NODE_EXIT])
+            .chain(self.rules.errors.iter().map(String::as_str));
         if !markers.any(|marker| memmem::find(buffer, marker.as_bytes()).is_some()) {
             self.since_heading = usize::MAX;
             return;
@@ -187,6 +185,17 @@ impl Scanner<'_> {
             let reach = if first.contains(PYTHON) { traceback_reach(&lines[at + 1..]) } else { REPORT_LINES };
             let rest = &lines[at + 1..lines.len().min(at + 1 + reach)];
             self.note_report(first, rest);
+            self.note_fatal(&lines[at.saturating_sub(REPORT_LINES)..=at]);
+        }
+    }
+
+    fn note_fatal(&mut self, lines: &[&str]) {
+        let Some(message) = child_crashes::mistake_of_node(lines) else { return };
+        let error = LogError::of_line(&shorten(&message, MAX_LINE_CHARS));
+        let all = &mut self.found.fatal;
+        let is_new = all.len() < MAX_ERRORS && all.iter().all(|known| known.fingerprint != error.fingerprint);
+        if is_new && !has_any(&message, &self.rules.ignore) {
+            all.push(error);
         }
     }
 
@@ -198,7 +207,7 @@ impl Scanner<'_> {
         let is_wanted = has_any(first, wanted);
         let is_known = AT_START.iter().any(|text| bare(first).starts_with(text))
             || ANYWHERE.iter().any(|text| first.contains(text)) && !first.contains("SUMMARY: ");
-        if !is_wanted && !is_known {
+        if !is_wanted && !is_known && child_crashes::signal(first).is_none() {
             return;
         }
         let mut error = describe(first, rest, is_known);
@@ -280,15 +289,6 @@ fn is_caught_lookup(traceback: &[&str]) -> bool {
 fn python_position(frame: &str) -> Option<String> {
     let (path, rest) = bare(frame).trim_start().strip_prefix("File \"")?.split_once("\", line ")?;
     Some(format!("{}:{}", path.rsplit('/').next()?, rest.split(',').next()?))
-}
-
-/// Recognizes the last line of a Python traceback, also among the lines of other threads.
-pub(super) fn names_exception(line: &str) -> bool {
-    let name = bare(line).split(':').next().unwrap_or_default();
-    let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte));
-    // A plain word may be the first line of a server whose traceback a kill has cut off.
-    let has_both_cases = name.contains(char::is_lowercase) && name.contains(char::is_uppercase);
-    is_name && (name.contains('.') || has_both_cases) && name.starts_with(char::is_alphabetic)
 }
 
 /// The Go helper for jobs recovers from a panic and repeats it, which the runtime notes after the message.

@@ -4,13 +4,17 @@
 //! |---|---|
 //! | `logs` | the panics and sanitizer reports anywhere in a log |
 //! | `last_words` | the panic or uncaught exception with which a process ended |
+//! | `child_crashes` | the crashes that a server's own supervisor reports |
 //! | `connection_errors` | whether such an error reports an unavailable peer or a mistake |
+//! | `tracebacks` | the form of Python's reports |
 //! | `simulated_line` | the prefix that the simulator gives each line |
 
+pub(crate) mod child_crashes;
 pub(crate) mod connection_errors;
 pub(crate) mod last_words;
 pub(crate) mod logs;
 pub(crate) mod simulated_line;
+mod tracebacks;
 
 use std::collections::BTreeMap;
 use std::io::Read;

@@ -6,7 +6,7 @@
 use super::connection_errors::{
     RUST, has_type_of_connection_error, names_link_module, names_lost_connection, names_mistake,
 };
-use super::logs::{CHAINED, PYTHON, names_exception};
+use super::tracebacks::{CHAINED, PYTHON, names_exception};
 use crate::record::crash_cause::CrashCause;
 use crate::text::stack_trace::{
     frames, in_group, is_group_border, is_python_top_frame, python_frames, without_process_name,
