@@ -60,6 +60,9 @@ pub(crate) fn all<'a>(history: &History, log: &'a NemesisLog, plan: &StoredPlan)
     let endings: Vec<Ending> = exits.iter().map(|it| Ending::of(&it.cause, it.last_words.as_ref())).collect();
     let dependencies = Dependencies::new(log, plan, &endings);
     let rules = plan.log_rules.clone().unwrap_or_default();
+    for (index, exit) in exits.iter_mut().enumerate() {
+        exit.excuse = exit.excuse.take().or_else(|| dependencies.excuse_outside_run(index));
+    }
     for (index, exit) in exits.iter_mut().enumerate().filter(|(_, it)| it.is_restarted && it.excuse.is_none())
     {
         let last_words = exit.last_words.as_ref();

@@ -120,3 +120,13 @@ fn a_later_crash_is_not_explained_by_the_lines_of_an_earlier_one() {
     assert_eq!(added("a\nb\npanic: one", "b\npanic: one\nc\npanic: one"), "c\npanic: one");
     assert_eq!(added("a\nb", "c\nd"), "c\nd");
 }
+
+#[test]
+fn only_a_connection_error_is_excused_while_the_run_stops_its_servers() {
+    for (second, message, expected) in
+        [(41, RESET, Some(ExcuseRule::LostDependency)), (39, RESET, None), (41, NIL, None)]
+    {
+        let done = event(40, "phase", json!({"phase": "done"}), "");
+        assert_eq!(rules(vec![done, panic(second, "api-1", message)]), [expected], "{second} {message}");
+    }
+}

@@ -56,6 +56,20 @@ impl<'a> Dependencies<'a> {
         Some(ExcuseRule::LostDependency.because(format!("{} had exited", other.node)))
     }
 
+    /// Excuses a connection error while the run itself started or stopped the servers.
+    pub(crate) fn excuse_outside_run(&self, index: usize) -> Option<Excuse> {
+        let crash = &self.log.crashes[index];
+        let has_begun = |phase| self.log.start_of(phase).is_some_and(|start| start <= crash.time);
+        let reason = match self.endings[index] {
+            Ending::LostConnection if has_begun(phase::DONE) => "the run was stopping the servers",
+            Ending::LostConnection if crash.is_of_client() && !has_begun(phase::LOAD) => {
+                "the servers were starting"
+            }
+            _ => return None,
+        };
+        Some(ExcuseRule::LostDependency.because(reason))
+    }
+
     /// Returns the nodes that have these host names. A role is a name for all its nodes.
     fn nodes_of(&self, hosts: &[&str]) -> Vec<&'a String> {
         let roles = self.plan.roles.iter().filter(|role| hosts.contains(&role.name.as_str()));
