@@ -127,7 +127,7 @@ fn withdraw_unproven(record: &Record<'_>, checked: &mut CheckerResults) {
     if record.is_run && !has_final_read {
         unfinished::retract_unproven(checked);
     }
-    late_data::retract(log, checked);
+    late_data::retract(history, log, checked);
     interference::retract(log, checked);
     old_data::retract(log, checked);
 }
