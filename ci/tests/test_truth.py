@@ -104,6 +104,12 @@ class Jobs(unittest.TestCase):
         self.assertEqual(job_codes([event(2, "removed", job=1)]), {1})
         self.assertEqual(job_codes([event(2, "removed", job=1)], "at-most-once"), {0})
 
+    def test_a_worker_that_drops_every_job_does_not_work_either(self) -> None:
+        dropped = [event(3 + job / 10, "removed", job=job) for job in range(1, 11)]
+        earlier = [event(0.5, "beginning")]
+        self.assertEqual(job_codes([*earlier, *dropped]), {1, 3})
+        self.assertEqual(job_codes([*earlier, *dropped, event(9, "beginning")]), {1})
+
     def test_a_false_report_is_in_reach_only_with_a_list_of_effects(self) -> None:
         self.assertEqual(job_codes(attempt(2, count=0)), {1})
         self.assertEqual(job_codes(attempt(2, count=0), lists_effects=False), {0, 1})

@@ -64,6 +64,7 @@ def harms(record: Record) -> Iterator[Harm]:
             yield from question(job, record)
     yield from hidden_elements(jobs, record)
     yield from stopped_delivery(jobs, record)
+    yield from idle_workers(record)
 
 
 def sees_effects(record: Record) -> bool:
@@ -162,7 +163,18 @@ def stopped_delivery(jobs: dict[int, Job], record: Record) -> Iterator[Harm]:
     acknowledged = [job for job in jobs.values() if job.acknowledged_at]
     last = sorted(acknowledged, key=lambda job: job.acknowledged_at or 0)[-LAST_JOBS:]
     lost = sum(bool(job.all("removed")) and not job.effects for job in last)
+    if lost == LAST_JOBS and not any(job.all("beginning") for job in last):
+        yield Harm(f"the service dropped each of its last {LAST_JOBS} jobs", (NOT_RECOVERED,))
     if record.plan.promise == "at-most-once" and lost >= LAST_JOBS / 2:
         is_seen = record.plan.lists_effects or not any(job.is_reported_done for job in last)
         doubt = None if lost == LAST_JOBS and is_seen else UNCERTAIN
         yield Harm(f"{lost} of the last {len(last)} jobs were never done", (NOT_RECOVERED,), doubt)
+
+
+def idle_workers(record: Record) -> Iterator[Harm]:
+    """A worker that drops each job without beginning it has lost those jobs, and no longer works either."""
+    for node in sorted({event["node"] for event in record.all("removed")}):
+        last_begun = max((event["time"] for event in record.all("beginning") if event["node"] == node), default=0)
+        dropped = sum(event["node"] == node and event["time"] > last_begun for event in record.all("removed"))
+        if last_begun and dropped >= LAST_JOBS:
+            yield Harm(f"{node} began none of its last {dropped} jobs", (NOT_RECOVERED,))
