@@ -51,6 +51,8 @@ pub enum Sought {
     Nodes(Option<String>),
     /// A cluster that forms after a fault at a server's first start. This says what it lacked.
     FirstStart(String),
+    /// A new login, which failed with this error.
+    Login(String),
     /// A worker or a library object, which did not work.
     Part(StuckPartEvent),
     /// A new version, which did not work.
@@ -147,6 +149,8 @@ pub struct PartSeen {
     pub address: Option<String>,
     /// Whether it has only the changes, or only the reads.
     pub changes: Option<bool>,
+    /// In the first seconds of the load, unless a fault came earlier.
+    pub at_first: Counts,
     /// Until the first fault.
     pub before_faults: Counts,
     /// The same for all parts together.
@@ -161,6 +165,10 @@ pub struct PartSeen {
     pub relapses: Counts,
     /// The number of answers since the last failure.
     pub streak: u64,
+    /// The most answers in a row between two of the `relapses` after a fault.
+    pub streak_between_relapses: u64,
+    /// If it has failed long after the healing of an earlier fault, the most answers in a row before such a failure.
+    pub streak_before_relapse: Option<u64>,
     /// Whether the workload still sends such requests.
     pub is_asked: bool,
     /// One of the latest errors.

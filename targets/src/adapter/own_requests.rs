@@ -1,5 +1,6 @@
 //! The capability of a target file that lists requests of the tested service.
 
+use async_trait::async_trait;
 use checkers::internal::scenarios::{Case, Outline};
 use workloads::Client;
 
@@ -15,7 +16,16 @@ pub struct Destination<'a> {
     pub options: &'a TargetOptions,
 }
 
+/// Why a login that has worked did not work again.
+pub enum LoginError {
+    /// The service may allow no further one so soon.
+    Refused(String),
+    /// It gave no answer or an error of its own, or no longer knew the user.
+    Failed(String),
+}
+
 /// The scenarios and the login of a target file.
+#[async_trait]
 pub trait OwnRequests: Send + Sync {
     /// Returns its scenarios, of which there may be none.
     fn outline(&self) -> Outline;
@@ -32,6 +42,9 @@ pub trait OwnRequests: Send + Sync {
 
     /// Returns a Python program that repeats a race without Stormglass, if its requests allow that.
     fn script(&self, case: &Case, options: &TargetOptions) -> Option<String>;
+
+    /// Logs in once more, and returns why that failed.
+    async fn login_error(&self, to: Destination<'_>) -> Option<LoginError>;
 
     /// Returns the tokens and cookies that the service has given out.
     fn tokens(&self) -> Vec<String>;

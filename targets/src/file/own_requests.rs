@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use checkers::internal::scenarios::{Case, Outline};
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::Client;
@@ -11,7 +12,7 @@ use workloads::Client;
 use super::request::sender::{SendError, Sender};
 use super::scenario::client::ScenarioClient;
 use super::{FileTarget, host_names, option_error};
-use crate::adapter::own_requests::{Destination, OwnRequests};
+use crate::adapter::own_requests::{Destination, LoginError, OwnRequests};
 use crate::types::{OptionError, TargetOptions};
 
 /// A proxy accepts connections long before the application behind it answers.
@@ -48,6 +49,7 @@ impl FileTarget {
     }
 }
 
+#[async_trait]
 impl OwnRequests for FileTarget {
     fn outline(&self) -> Outline {
         self.definition.scenarios.outline(&self.templates)
@@ -67,6 +69,11 @@ impl OwnRequests for FileTarget {
         let around =
             self.definition.client.surroundings(&self.templates, &self.placeholder_scope(options).ok()?);
         self.definition.scenarios.script(case, &around)
+    }
+
+    async fn login_error(&self, to: Destination<'_>) -> Option<LoginError> {
+        self.definition.client.session.login.first()?;
+        self.sender(to).ok()?.login_error().await
     }
 
     fn tokens(&self) -> Vec<String> {

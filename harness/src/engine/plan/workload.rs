@@ -185,6 +185,11 @@ impl Plan {
         self.has_custom_operations() || has_generator && self.has_client_program()
     }
 
+    /// Returns whether a client or a role is the user's.
+    pub(crate) fn has_own_code(&self) -> bool {
+        self.has_client_program() || self.target.roles().iter().any(|role| role.is_own)
+    }
+
     pub(crate) fn has_client_program(&self) -> bool {
         self.client.is_some() || self.target.about().has_client_program
     }

@@ -5,6 +5,7 @@ mod clients;
 mod crashes;
 mod evidence;
 mod for_tests;
+mod login;
 mod settling;
 mod start;
 
@@ -365,6 +366,8 @@ impl Phases<'_> {
         let direct = proxied::through(self.proxy, self.plan.concurrency, Arc::new(self.clients()));
         let mut witness = Witness::start(self.plan, &self.programs, direct, Arc::clone(&load.failures));
         let set_up = generators.setup(workload.setup_generator(&workload_options));
+        self.programs.on_exit(crashes::of_clients(self.recorder));
+        self.count_shares();
         let first_delivery = self.prepare_load(&mut load, set_up).await?;
         if self.interrupt.is_raised() {
             return Ok(());
@@ -373,8 +376,6 @@ impl Phases<'_> {
         generators.verify().await.map_err(ExecuteError::Generator)?;
         // The end of each set-up has ended the faults on client programs.
         self.programs.allow_pauses();
-        self.programs.on_exit(crashes::of_clients(self.recorder));
-        self.count_shares();
         self.phase(phase::LOAD);
         self.progress.count_down(self.plan.time_limit);
         let mut generator: Box<dyn Generator> = match &self.scenarios {
@@ -464,11 +465,15 @@ impl Phases<'_> {
                 nodes: serving.iter().chain(others).map(|node| (node.as_str(), is_damaged(node))).collect(),
                 healed_at,
                 is_recovered: recovered,
+                reads_every_key: self.remaining_reads(&workload_options).is_some(),
                 first_delivery,
                 fault_runtime,
                 is_shared: self.shared.is_some(),
             };
             finals.run(&mut load, reads).await?;
+        }
+        if recovered && unhealed.lost.is_empty() {
+            self.log_in_again().await;
         }
         if let Some(witness) = witness.filter(|_| !self.interrupt.is_raised())
             && let Some(warning) = witness.warning().await

@@ -9,6 +9,7 @@ mod deliveries;
 mod fresh;
 mod jobs;
 mod queue;
+mod repeated;
 mod round;
 mod workers;
 
@@ -39,6 +40,7 @@ use crate::faults::FaultRunner;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 use fresh::FreshElements;
+use repeated::Repeated;
 use round::Readers;
 
 /// The time limit for the workload's final phase, and for each repetition of its reads.
@@ -71,6 +73,8 @@ pub(super) struct FinalPhase<'a> {
     /// When all faults were healed.
     pub(super) healed_at: u64,
     pub(super) is_recovered: bool,
+    /// Whether the final operations are reads of all the keys that were written.
+    pub(super) reads_every_key: bool,
     /// `None` unless the system delivers later.
     pub(super) first_delivery: Option<BeforeLoad>,
     /// Whether the servers existed before the run. One that no client uses may be down.
@@ -116,6 +120,12 @@ impl FinalPhase<'_> {
             return self.poll_logs(load, operations).await;
         }
         if checkers.is_empty() {
+            let has_all_data = self.is_recovered && self.nodes.iter().all(|(_, is_damaged)| !is_damaged);
+            let operations = if self.reads_every_key && has_all_data {
+                Box::new(Repeated::new(operations))
+            } else {
+                operations
+            };
             self.perform(load, operations).await?;
             return Ok(None);
         }

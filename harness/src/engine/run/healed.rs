@@ -5,8 +5,8 @@ use std::time::Duration;
 use machines::interrupt::Interrupt;
 use machines::nodes::Cluster;
 use results::internal::{
-    Awaited, ClientsSeen, DamagedServer, OpenCall, PartSeen, RecoveryWait, ServersDown, Sought, StuckPart,
-    StuckPartEvent, forgotten_calls,
+    Awaited, ClientsSeen, DamagedServer, OpenCall, PartSeen, RecoveryWait, ServersDown, Shares, Sought,
+    StuckPart, StuckPartEvent, forgotten_calls,
 };
 use results::nemesis::NemesisLog;
 use targets::clients::external::Programs;
@@ -19,6 +19,7 @@ use super::parts;
 use super::progress::Progress;
 use super::rate::Rate;
 use super::recovery::asking::{Claims, UntilSettled};
+use super::recovery::rare_reads::WithRareReads;
 use super::recovery::{UntilServing, WithHolders, waits};
 use super::releases::{SharedLoad, UntilReleased};
 use crate::engine::patience::Patience;
@@ -222,16 +223,25 @@ impl Healed<'_> {
     ) -> Result<NemesisLog, ExecuteError> {
         let limit = limit.saturating_add(PAST_THE_LIMIT);
         let end = self.recorder.now().saturating_add(limit.as_nanos() as u64);
-        let mut without_backlog = HeldBack::new(generator, self.plan, &self.runner.parts, 0);
+        let without_backlog = HeldBack::new(generator, self.plan, &self.runner.parts, 0);
+        let mut requests = WithRareReads::new(without_backlog, claims);
         let mut now = self.recorder.now();
         // A request that was still under way at the end of a round can fail, and open a claim again.
         for _ in 0..MAX_ROUNDS {
             let rest = Duration::from_nanos(end.saturating_sub(now));
-            self.run_for(rest, load, &mut UntilSettled::new(&mut without_backlog, claims, end), None).await?;
+            self.run_for(rest, load, &mut UntilSettled::new(&mut requests, claims, end), None).await?;
             now = self.recorder.now();
             if now >= end || self.interrupt.is_raised() || !claims.is_part_open(now) {
                 break;
             }
+        }
+        // A rare assertion may need longer to fail once past the limit.
+        let stop_at = self.recorder.shares(Shares::assertions_stop_at).unwrap_or(0);
+        if now < stop_at {
+            let more = Duration::from_nanos(stop_at - now).min(limit);
+            let end = now + more.as_nanos() as u64;
+            self.run_for(more, load, &mut UntilSettled::new(&mut requests, claims, end), None).await?;
+            now = self.recorder.now();
         }
         let parts = self.recorder.shares(|shares| shares.parts(claims.exempt, now));
         seen.parts = parts.map(|parts| parts.into_iter().filter(PartSeen::is_notable).collect());

@@ -14,7 +14,7 @@ use super::recovery::waits;
 use crate::engine::patience::Patience;
 use crate::engine::plan::Plan;
 use crate::faults::FaultRunner;
-use crate::faults::runner::parts::{Delivery, PartFailure, PartSettings, Parts};
+use crate::faults::runner::parts::{Baseline, Delivery, PartFailure, PartSettings, Parts};
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
@@ -27,7 +27,8 @@ pub(super) fn of(plan: &Plan, patience: &Arc<Patience>, recorder: &Arc<Recorder>
     Parts::new(PartSettings {
         delivery,
         needs_every_client: !plan.target.about().may_serve_on_one_node,
-        has_own_code: plan.has_client_program() || plan.target.roles().iter().any(|role| role.is_own),
+        has_own_code: plan.has_own_code(),
+        baseline: Baseline::of(&plan.schedule.steps, plan.time_limit),
         limit: plan.quiet_limit(),
         job_time: Some(job_time).filter(|_| delivery == Some(Delivery::Jobs)).unwrap_or_default(),
         stoppable: stoppable(plan),

@@ -3,6 +3,7 @@
 pub(super) mod asking;
 mod changes;
 mod holders;
+pub(super) mod rare_reads;
 pub(super) mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};

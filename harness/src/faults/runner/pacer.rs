@@ -63,6 +63,7 @@ impl Pacing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wait {
     FirstSuccess,
+    Baseline,
     Healing(FaultClass),
     Service,
     Parts,
@@ -73,6 +74,7 @@ impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Wait::FirstSuccess => f.write_str("the first successful write"),
+            Wait::Baseline => f.write_str("enough requests to compare with"),
             Wait::Healing(class) => write!(f, "`{class}` to be healed"),
             Wait::Service => f.write_str("the system to become available"),
             Wait::Parts => f.write_str("every client and worker to work again"),
@@ -425,7 +427,7 @@ impl Pacer {
             return Some(Wait::FirstSuccess);
         }
         if self.awaits_parts(step) {
-            return Some(Wait::Parts);
+            return Some(if self.healed.is_empty() { Wait::Baseline } else { Wait::Parts });
         }
         if awaits_event(step) {
             let is_limited = self.pacing.limits_downtime && !self.is_required(step);

@@ -3,13 +3,14 @@
 //! | module | contents |
 //! |---|---|
 //! | `work` | **start here**: what each client and worker has done lately |
-//! | `between_faults` | whether the next fault may begin |
+//! | `baseline`, `between_faults` | whether the first fault, and each next one, may begin |
 //! | `worker_test` | stops the workers that work, to tell a standby from a worker that is stuck |
 //! | `upgrade` | waits until a new version has done real work |
 //!
 //! No later fault may repair a part unseen. A drawn step therefore waits until every part has worked
 //! (`awaits_parts` of the pacer), and a silent worker is never restarted for a test.
 
+mod baseline;
 mod between_faults;
 pub(super) mod upgrade;
 mod work;
@@ -22,6 +23,7 @@ use std::time::Duration;
 use machines::nodes::cluster::LongerWait;
 use results::internal::{FailedUpgradeEvent, StuckPartEvent};
 
+pub(crate) use baseline::Baseline;
 pub(super) use between_faults::{BetweenFaults, Readiness};
 pub(crate) use work::{Delivery, Since, Work};
 
@@ -38,6 +40,7 @@ pub(crate) struct PartSettings {
     pub(crate) needs_every_client: bool,
     /// Whether a client or a role is the user's. The faults on a database alone should also meet its recovery.
     pub(crate) has_own_code: bool,
+    pub(crate) baseline: Baseline,
     /// The time that a part has to work again.
     pub(crate) limit: Duration,
     /// For how long the harness holds each job.

@@ -130,3 +130,23 @@ fn a_run_without_a_limit_on_latency_reports_that_of_the_requests_that_were_due()
         results["due_p99_ms"]
     );
 }
+
+#[test]
+fn the_start_of_a_client_program_does_not_count_if_its_first_request_fails() {
+    let run = || limited(100.0).load(during(0..400, Answer::Fail(300)));
+    run().check().assert_kept();
+    run().with_built_in_clients().check().assert_broken(ANOMALY);
+    let restarting = || limited(100.0).load(during(10_000..10_400, Answer::Fail(300)));
+    restarting().check().assert_broken(ANOMALY);
+    restarting().exit("the client program", 9_950, 0).check().assert_kept();
+}
+
+#[test]
+fn a_slow_node_counts_as_much_as_its_peer_although_its_clients_send_less() {
+    let run = |percentile| {
+        let answer = |it: &Turn| if it.client % 2 == 1 { Answer::Ok(1_500 + 170 * it.client) } else { OK };
+        limited(percentile).with_plan("rate", 10.into()).load(answer).check()
+    };
+    run(60.0).assert_broken(ANOMALY);
+    run(40.0).assert_kept();
+}

@@ -199,3 +199,21 @@ fn a_promise_that_the_user_has_asked_for_must_be_tested() {
     let checked = run.with_plan("claims_optional_roles", true.into()).load(|_| OK).check();
     assert_eq!((&checked.0["exit_code"], &checked.0["gaps"]), (&json!(2), &json!(["fault-without-effect"])));
 }
+
+#[test]
+fn a_share_of_the_requests_must_not_need_the_cache() {
+    let run = |span: Range<u64>, period: u64| {
+        let answer =
+            move |it: &Turn| if it.time % period < 200 { during(span.clone(), FAIL)(it) } else { OK };
+        shop().load(answer).kill("cache-1", FAULT).check()
+    };
+    run(FAULT, 500).assert_broken(ANOMALY).says("claims", "partly down");
+    run(500..60_000, 500).assert_kept();
+    run(20_000..23_000, 500).assert_kept();
+    // A circuit breaker lets a request through now and then.
+    run(FAULT, 2_000).assert_kept();
+    let opening = |it: &Turn| {
+        if it.time < 22_000 || it.time.is_multiple_of(300) { during(FAULT, FAIL)(it) } else { OK }
+    };
+    shop().load(opening).kill("cache-1", FAULT).check().assert_kept();
+}

@@ -255,3 +255,51 @@ fn an_operation_or_a_node_that_is_not_seen_again_is_not_claimed() {
     let claims = checked.0["claims"].as_array().unwrap().iter().filter(|it| it["status"] == "not-claimed");
     assert_eq!(Vec::from_iter(claims.map(|it| &it["claim"])), ["recovery of `cas`", "recovery of api-2"]);
 }
+
+#[test]
+fn a_node_that_nobody_asked_between_two_faults_has_two_outages() {
+    let has_failed = |it: &Turn| it.client == 1 && matches!(it.time, 10_000..13_000 | 15_500..19_000);
+    let node = |it: &Turn| if it.client == 1 { "api-2" } else { "api-1" }.to_owned();
+    let answer = |it: &Turn| {
+        if has_failed(it) {
+            FAIL
+        } else if it.client == 1 && it.time > 1_000 && it.time < 59_000 {
+            Answer::Idle
+        } else {
+            OK
+        }
+    };
+    let run = five_seconds().answered_by(node).load(answer);
+    let checked = run.kill("api-2", 10_000..14_000).kill("api-2", 15_500..19_000).check().assert_kept();
+    assert_eq!(checked.0["outages"].as_array().unwrap().len(), 2, "{}", checked.0["outages"]);
+}
+
+#[test]
+fn a_client_program_that_has_answered_is_no_longer_starting() {
+    let answer = |it: &Turn| match it.time {
+        0..400 => FAIL,
+        400..8_000 => Answer::Ok(8_000 - it.time),
+        _ => OK,
+    };
+    five_seconds().load(answer).check().assert_broken(ANOMALY);
+}
+
+#[test]
+fn a_freeze_of_under_a_second_is_the_longest_outage() {
+    let frozen =
+        |it: &Turn| if (10_000..10_900).contains(&it.time) { Answer::Ok(10_900 - it.time) } else { OK };
+    five_seconds().load(frozen).check().assert_kept().says("claims", "longest outage 900 ms");
+}
+
+#[test]
+fn the_refusals_of_a_standby_are_no_outage_while_the_primary_only_gets_reads() {
+    let run = |of_primary: Answer| {
+        five_seconds().load(move |it| match (it.is_read, it.client % 2, it.time) {
+            (false, 1, _) => FAIL,
+            (false, 0, 10_000..30_000) => of_primary,
+            _ => OK,
+        })
+    };
+    run(Answer::Idle).check().assert_kept();
+    run(FAIL).check().assert_broken(ANOMALY);
+}

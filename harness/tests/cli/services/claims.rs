@@ -74,6 +74,40 @@ fn a_pool_that_stays_half_broken_has_not_recovered() {
 }
 
 #[test]
+fn rare_reads_that_mostly_fail_are_asked_for_and_have_their_own_fingerprint() {
+    let Some((dir, ended)) = api("reads", SHORT_LIMIT) else { return };
+    assert_says(&ended.with_code(3), "keep failing");
+    let fingerprint = &dir.json("results.json")["failures"][0]["fingerprint"];
+    assert!(fingerprint.as_str().unwrap().starts_with("not-recovered: reads fail with"), "{fingerprint}");
+}
+
+#[test]
+fn a_crash_under_the_servers_own_supervisor_is_a_crash() {
+    let Some(dir) = project("db-1") else { return };
+    let ended =
+        run(&dir, "target.toml --opt flaw=child --faults none -t 500ms -r 100 -c 2 --min-operations 40");
+    assert_says(&ended.with_code(2), "was sent SIGSEGV");
+    let failures = &dir.json("results.json")["failures"];
+    assert_eq!(failures.as_array().unwrap().len(), 1, "{failures}");
+    assert_eq!(failures[0]["fingerprint"], "server-crash: a child process got SIGSEGV");
+}
+
+#[test]
+fn an_old_session_does_not_cover_for_a_broken_login_but_a_new_one_may_be_throttled() {
+    for (flaw, limit, code, text) in
+        [("login", SHORT_LIMIT, 3, "fails: at api-2"), ("none", "", 0, "api-2 refused a new login")]
+    {
+        let Some(dir) = project("db-1") else { return };
+        dir.file("target.toml", &format!("{TARGET}login = {{ post = '/login' }}"));
+        let ended = run(
+            &dir,
+            &format!("target.toml --opt flaw={flaw} --schedule kill.json -t 4s -r 30 -c 2 {limit}"),
+        );
+        assert_says(&ended.with_code(code), text);
+    }
+}
+
+#[test]
 fn steady_errors_and_a_standby_that_takes_over_pass() {
     for flaw in ["steady-errors", "standby"] {
         let Some((_dir, ended)) = api(flaw, "") else { return };

@@ -9,6 +9,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 DB, HOST, NODE, FLAW = sys.argv[1:]
 SESSION = f"session=s{time.time_ns()}"
 requests = itertools.count()
+reads = itertools.count()
+logins = itertools.count()
 has_lost_db = False
 
 
@@ -34,6 +36,9 @@ def refuses(is_change):
     if FLAW == "standby":
         return is_change and (NODE == "api-1") == has_lost_db
     flaws = {"one-node": is_change and NODE == "api-2", "pool": number % 2 == 0}
+    flaws["reads"] = not is_change and next(reads) % 4 > 0
+    if FLAW == "child" and number == 5:
+        print("[7] [ERROR] Worker (pid:9) was sent SIGSEGV!", flush=True)
     return has_lost_db and flaws.get(FLAW, False)
 
 
@@ -46,6 +51,10 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body.encode())
 
     def answer(self, command, is_change):
+        if self.path == "/login" and has_lost_db and NODE == "api-2":
+            if FLAW == "login":
+                return self.reply(200 if next(logins) % 2 else 401, Set_Cookie=SESSION)
+            return self.reply(503, Retry_After=60)
         if self.path == "/login":
             return self.reply(200, Set_Cookie=SESSION)
         if FLAW.startswith("ends-") and self.headers["Cookie"] != SESSION:

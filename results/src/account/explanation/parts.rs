@@ -4,8 +4,8 @@ use super::Explanation;
 use super::faults::Faults;
 use super::record::Record;
 use crate::account::log_step::LogStep;
-use crate::judgement::rules::recovery::Unrecovered;
 use crate::judgement::rules::recovery::unseen::last_healing;
+use crate::judgement::rules::recovery::{Unrecovered, failed_login};
 use crate::record::nemesis::events::FromValue;
 use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
 use crate::text::words::{clean, distinct, list, moment, sentence};
@@ -43,8 +43,16 @@ pub(super) fn name_stuck(record: &Record<'_>, event: &StuckPartEvent, general: E
     explanation
 }
 
-/// Puts an operation, an address or a call into such an explanation, if the clients were served otherwise.
+/// Puts an operation, an address, a call or the login into such an explanation, if the clients were served otherwise.
 pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Explanation {
+    if failed_login(record.log).is_some() {
+        let title = "The system did not recover: its login keeps failing".to_owned();
+        return Explanation {
+            title,
+            sentence: sentence(&record.shown(&record.results.recovery.reason)),
+            ..general
+        };
+    }
     let Some(unrecovered) = Unrecovered::of(record.log) else { return general };
     let since = match &unrecovered {
         Unrecovered::Part(_) => last_healing(record.log),

@@ -11,12 +11,18 @@ use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::{OperationsEvent, phase};
 use crate::record::stored_plan::StoredPlan;
 
+const MIN_REPETITIONS: usize = 5;
+
 /// Returns `unknown` if the final reads failed.
 pub(crate) fn check(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option<CheckResult> {
     let what = if has_final_read(history, log)? {
-        // Built-in workloads state the share of keys that they read. A file's final reads are repeated, and all are needed.
-        plan.workload_definition.as_ref()?;
-        format!("the final {} failed at every attempt", failed_final_read(history, log)?)
+        let attempts = match plan.workload_definition {
+            Some(_) => 1,
+            // A key that the run had no time to read again only lowers the share that it claims.
+            None if has_many_keys(plan) => plan.nodes.len() + MIN_REPETITIONS,
+            None => return None,
+        };
+        format!("the final {} failed at every attempt", unserved_read(history, log, attempts)?)
     } else {
         "none of the final reads succeeded".to_owned()
     };
@@ -35,17 +41,28 @@ pub fn has_final_read(history: &History, log: &NemesisLog) -> Option<bool> {
 
 /// Describes a final read of which every attempt failed, at all nodes.
 pub fn failed_final_read(history: &History, log: &NemesisLog) -> Option<String> {
-    let (start, mut served) = (start(log)?, BTreeMap::new());
+    unserved_read(history, log, 1)
+}
+
+fn unserved_read(history: &History, log: &NemesisLog, min_attempts: usize) -> Option<String> {
+    let start = start(log)?;
+    // A read that has succeeded has no count.
+    let mut failures = BTreeMap::new();
     let rules = ProgressRules::new(log.first::<OperationsEvent>().unwrap_or_default());
     for operation in history.operations().filter(|operation| operation.call > start) {
         let (f, value) = (operation.invocation.f.as_str(), operation.invocation.value.to_value());
         if !rules.is_attempt(f, || &value) {
             let is_ok = operation.completion.is_some_and(|(_, event)| event.event_type == EventType::Ok);
-            *served.entry((f, value)).or_insert(false) |= is_ok;
+            let count = failures.entry((f, value)).or_insert(Some(0));
+            *count = count.filter(|_| !is_ok).map(|count| count + 1);
         }
     }
-    let ((f, value), _) = served.into_iter().find(|(_, is_served)| !is_served)?;
+    let ((f, value), _) = failures.into_iter().find(|(_, count)| *count >= Some(min_attempts))?;
     Some(format!("`{f}` of {}", value.to_string().chars().take(60).collect::<String>()))
+}
+
+fn has_many_keys(plan: &StoredPlan) -> bool {
+    ["register", "append", "rw-register", "long-fork", "write-skew"].contains(&plan.workload.as_str())
 }
 
 /// Returns how many of the keys with an acknowledged write the final reads saw, and how many there are. Returns `None`
@@ -55,9 +72,7 @@ pub(crate) fn share_of_keys<'h>(
     log: &NemesisLog,
     plan: &StoredPlan,
 ) -> Option<(usize, usize)> {
-    let has_many_keys =
-        ["register", "append", "rw-register", "long-fork", "write-skew"].contains(&plan.workload.as_str());
-    let start = start(log).filter(|_| has_many_keys && plan.workload_definition.is_none())?;
+    let start = start(log).filter(|_| has_many_keys(plan) && plan.workload_definition.is_none())?;
     let mut is_read: FastMap<&[u8], bool> = FastMap::default();
     for operation in history.operations().filter(|operation| operation.status() == OpStatus::Ok) {
         let request = operation.invocation;

@@ -54,7 +54,7 @@ impl<'a> Latencies<'a> {
         slow: u64,
     ) -> Option<Percentile> {
         let all = self.sent.iter().enumerate();
-        let timed = all.filter(|(_, it)| it.is_timed && !it.is_blocking && !it.is_first_success);
+        let timed = all.filter(|(_, it)| it.has_latency());
         let kept = timed.filter(|(_, it)| it.is_served() || length(it.from, it.to) > slow);
         let mut latencies = Vec::from_iter(kept.map(|(index, it)| (length(it.from, it.to), index)));
         let sent = at_rank(&mut latencies, percentile)?;

@@ -6,22 +6,27 @@
 //! | `measure` | the operations that count as progress |
 //! | `wording` | the code and the words of an error |
 //! | `guesses` | the errors that look like an application's usual refusals |
+//! | `standbys` | the refusals of a node in whose place another served |
 //! | `outages`, `pauses` | the outages of a part, each with two bounds. Limits, the summary and the metrics read them |
 //! | `latency`, `unsent` | the percentiles of the latencies, with the requests that were due while every client waited |
 //! | `shares` | the share of successes of each part, before the faults and since. A run keeps it while it goes on |
+//! | `sample`, `assertions` | whether a share has changed, and whether assertions have stopped failing |
 //! | `stalls` | the time in which the harness itself did not run |
 //!
 //! The status of an operation is not enough. A `cas` that finds another value fails although it was served, and an
 //! operation that succeeds after seconds was not served meanwhile.
 
 pub(crate) mod answers;
+mod assertions;
 mod guesses;
 pub(crate) mod latency;
 pub(crate) mod measure;
 pub(crate) mod outages;
 mod pauses;
+pub(crate) mod sample;
 pub(crate) mod shares;
 pub(crate) mod stalls;
+mod standbys;
 pub(crate) mod unsent;
 pub(crate) mod wording;
 
@@ -83,7 +88,7 @@ impl Part<'_> {
     pub(crate) fn contains(&self, request: &Request<'_>) -> bool {
         request.kind.is_some_and(|kind| kind == self.kind || self.kind == Kind::Any)
             && self.f.is_none_or(|f| request.f.as_str() == f)
-            && self.node.is_none_or(|node| request.node() == Some(node))
+            && self.node.map_or(!request.is_sent_elsewhere, |node| request.node() == Some(node))
     }
 }
 
@@ -104,8 +109,10 @@ pub(crate) struct Request<'h> {
     /// Whether the client waited only for the service, and not for its own start or for other clients.
     pub(crate) is_timed: bool,
     pub(crate) is_blocking: bool,
-    /// Whether it is the first success of its process, which had to connect.
-    pub(crate) is_first_success: bool,
+    /// Whether a standby refused it. It then counts only for that node.
+    pub(crate) is_sent_elsewhere: bool,
+    /// Whether its latency includes a new connection, or the start of a client program.
+    pub(crate) includes_start: bool,
 }
 
 impl<'h> Request<'h> {
@@ -116,6 +123,11 @@ impl<'h> Request<'h> {
 
     pub(crate) fn node(&self) -> Option<&'h str> {
         self.node.map(Name::as_str)
+    }
+
+    /// Returns whether its latency is that of the service.
+    pub(crate) fn has_latency(&self) -> bool {
+        self.is_timed && !self.is_blocking && !self.includes_start
     }
 
     pub(crate) fn latency(&self) -> u64 {
@@ -161,6 +173,10 @@ impl<'h> ServiceRecord<'h> {
         }
         record.all = requests(history, log, plan, &rules);
         record.guessed = guesses::take(&mut record.all, log, &rules);
+        // The client of a database finds the primary by itself.
+        if plan.roles.first().is_some_and(|role| role.is_own && role.nodes.len() > 1) {
+            standbys::mark_refusals(&mut record.all);
+        }
         let final_reads =
             &record.all[record.all.partition_point(|request| request.from < record.judged.end)..];
         if !final_reads.is_empty() && !final_reads.iter().any(Request::is_served) {
@@ -240,6 +256,9 @@ fn requests<'h>(
     let clients = plan.concurrency.unwrap_or(u32::MAX).max(1);
     let mut classifier = Classifier::default();
     let mut connected = HashSet::new();
+    let exits_of_clients =
+        Vec::from_iter(log.crashes.iter().filter(|it| it.is_of_client()).map(|it| it.time));
+    let mut started = HashSet::new();
     let mut all = Vec::new();
     for (position, call, end) in completed(history, rules.measure) {
         let Some(process) = call.process.number() else { continue };
@@ -254,10 +273,14 @@ fn requests<'h>(
             continue;
         }
         let is_first_success = is_served && connected.insert(process);
+        let restarts = exits_of_clients.partition_point(|time| *time < to);
+        let may_start_program = !plan.built_in_clients && started.insert((process, restarts));
+        // An `info` begins a new process, so every slow one would be left out.
+        let includes_start = is_first_success || may_start_program && end.event_type != EventType::Info;
         // Only the plan of a run with limits says whether its clients are programs.
         let may_include_start = match plan.limits.is_empty() {
             true => call.time < first_answer,
-            false => is_first_success && !plan.built_in_clients,
+            false => may_start_program,
         };
         let is_blocking = rules.is_blocking(f);
         // A client that never reports a held lock waits for it, until its timeout.
@@ -273,9 +296,10 @@ fn requests<'h>(
             from: call.time,
             to,
             class,
-            is_timed: !is_served || !is_free,
+            is_timed: if is_served { !is_free } else { !includes_start },
             is_blocking,
-            is_first_success,
+            is_sent_elsewhere: false,
+            includes_start,
         });
     }
     cold::sort_by_key(&mut all, |request| request.from);

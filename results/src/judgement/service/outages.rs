@@ -7,7 +7,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use super::pauses::Pauses;
-use super::{Part, Request, SECOND, ServiceRecord};
+use super::{NOTICEABLE, Part, Request, SECOND, ServiceRecord};
 use crate::record::limits::Limit;
 use crate::record::nemesis::events::phase;
 
@@ -34,7 +34,7 @@ pub(crate) struct Outage<'a> {
     pub(crate) from: u64,
     /// It lasted at least until then.
     pub(crate) to: u64,
-    /// When the next success ended it, if the clients kept asking, or else `to`.
+    /// When the next success at its node probably ended it, if the clients kept asking, or else `to`.
     pub(crate) until: u64,
     /// Its length if it also lasted through the pauses of the clients.
     pub(crate) at_most: u64,
@@ -77,11 +77,15 @@ impl<'a> ServiceRecord<'a> {
         let usual = usual_latency(&requests);
         // One operation may be slow by its nature.
         let own_time = if part.f.is_some() { usual } else { 0 };
-        let slow = SECOND.min(scale / 2) + own_time;
+        // A run that states a limit also reports a short freeze.
+        let noticed =
+            if self.stated_outage().is_some() { (2 * NOTICEABLE).max(TIMES_USUAL * usual) } else { SECOND };
+        let slow = noticed.min(SECOND).min(scale / 2) + own_time;
         let mut outages = Vec::new();
         between_successes(&requests, slow, usual, |Gap { before, after, waits }| {
             let reach = after.map_or(end_of(waits), |after| after.to);
-            if waits.first().is_none_or(|first| reach - first.from < scale / NEGLIGIBLE_PART) {
+            if waits.first().is_none_or(|first| reach - first.from < NOTICEABLE.min(scale / NEGLIGIBLE_PART))
+            {
                 return;
             }
             let waits = if part.node.is_some() { waits } else { self.without_stragglers(waits) };
@@ -120,7 +124,7 @@ impl<'a> ServiceRecord<'a> {
                 outages.extend(split(busy, bridged, &pauses).into_iter().map(|waits| Outage {
                     from: waits[0].from,
                     to: observed(waits),
-                    until: until(waits),
+                    until: until(waits).min(pauses.next_success(observed(waits))),
                     at_most,
                     requests: waits.iter().map(|wait| wait.request).collect(),
                     before,
@@ -133,11 +137,14 @@ impl<'a> ServiceRecord<'a> {
 
     /// Returns the length of outage that matters to the user.
     fn scale(&self) -> u64 {
-        let stated = self.plan.limits.iter().find_map(|limit| match limit {
+        self.stated_outage().map_or(USUAL_SCALE, |limit| limit.min(4 * MAX_IDLE))
+    }
+
+    fn stated_outage(&self) -> Option<u64> {
+        self.plan.limits.iter().find_map(|limit| match limit {
             Limit::MaxOutage { ms } => Some((ms * 1e6).round() as u64),
             _ => None,
-        });
-        stated.map_or(USUAL_SCALE, |limit| limit.min(4 * MAX_IDLE))
+        })
     }
 
     /// The harness sends nothing at the end of the load, or while it waits for a backlog. A few slow requests then

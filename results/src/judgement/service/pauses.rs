@@ -11,6 +11,7 @@ pub(super) struct Pauses {
     healings: Vec<u64>,
     /// The other operations count as working if their successes are at most this far apart.
     short: u64,
+    is_of_node: bool,
 }
 
 impl Pauses {
@@ -22,16 +23,28 @@ impl Pauses {
         let mut healings = Vec::from_iter(healings.map(|heal| heal.time));
         healings.sort_unstable();
         let failures = failures.map(|request| request.from).collect();
-        Pauses { successes: success_times(&others), failures, healings, short }
+        Pauses {
+            successes: success_times(&others),
+            failures,
+            healings,
+            short,
+            is_of_node: part.node.is_some(),
+        }
     }
 
     /// Returns whether the service may have worked between a failure that ended at `from` and one sent at `to`.
     pub(super) fn may_have_served(&self, from: u64, to: u64) -> bool {
         if !has_time_in(&self.successes, from, to) {
-            return false;
+            // Clients that have moved to other nodes do not see that this one is back.
+            return self.is_of_node && to > from + self.short && has_time_in(&self.healings, from, to);
         }
         let is_only_this_kind = self.have_others_worked_at(from) || self.have_others_worked_at(to);
         !is_only_this_kind || has_time_in(&self.healings, from, to)
+    }
+
+    /// Returns when another operation first succeeded at this time or later.
+    pub(super) fn next_success(&self, time: u64) -> u64 {
+        self.successes.get(self.successes.partition_point(|it| *it < time)).copied().unwrap_or(u64::MAX)
     }
 
     fn have_others_worked_at(&self, time: u64) -> bool {

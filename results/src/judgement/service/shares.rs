@@ -9,9 +9,11 @@ use checkers::internal::cold;
 use checkers::{Event, EventType, Extra, Name};
 
 use super::answers::{Class, Classifier};
+use super::assertions::{Assertions, INTERVALS};
 use super::measure::{ProgressMeasure, ProgressRules};
 use super::wording::{self, Wording, is_from_server};
 use super::{DELAYED, SECOND};
+use crate::record::longer_wait::LongerWaitEvent;
 use crate::record::nemesis::events::{
     Action, BrokenRuleEvent, FaultEvent, FromValue, Payload, PhaseEvent, phase,
 };
@@ -23,8 +25,12 @@ const RECENT: usize = 512;
 const MAX_CELLS: usize = 1024;
 const MAX_WORDINGS: usize = 1024;
 const MAX_ERROR_CHARS: usize = 300;
-/// Something that recurs has ended after this many of its usual intervals.
-const INTERVALS: u64 = 5;
+/// The load has paused if no client has sent anything for this long.
+const PAUSE: u64 = 2 * SECOND;
+/// The start of the load is a baseline for a part that breaks without a fault. It outlasts the burst of a rate limit.
+const START: u64 = 2 * SECOND;
+/// A built-in workload picks its `cas` so that many match. So many expected matches cannot all be missed by chance.
+const MISSED_MATCHES: u64 = 30;
 
 /// An answer, with the times of its request in ns.
 #[derive(Clone, Copy)]
@@ -41,14 +47,26 @@ type Side = (usize, bool);
 #[derive(Default)]
 struct Cell {
     all: Counts,
+    at_first: Counts,
     /// `None` until the first fault.
     before_faults: Option<Counts>,
     recent: VecDeque<Answer>,
     first_sent: u64,
     last_error: Option<String>,
+    streak_before_relapse: Option<u64>,
 }
 
 impl Cell {
+    fn served_once(time: u64) -> Self {
+        let answer = Answer { from: time.saturating_sub(1), to: time, sighting: Sighting::Served };
+        Cell {
+            all: Counts::from_iter([answer.sighting]),
+            recent: [answer].into(),
+            first_sent: time,
+            ..Cell::default()
+        }
+    }
+
     fn since(&self, time: u64) -> impl Iterator<Item = Answer> {
         self.recent.iter().copied().filter(move |answer| answer.from >= time)
     }
@@ -56,14 +74,6 @@ impl Cell {
     fn before_faults(&self) -> Counts {
         self.before_faults.unwrap_or(self.all)
     }
-}
-
-/// The plain assertions that have failed.
-#[derive(Default)]
-struct Assertions {
-    count: u64,
-    first: u64,
-    last: u64,
 }
 
 /// Gets every event of a run in order.
@@ -82,9 +92,22 @@ pub struct Shares {
     /// The errors of certain failures.
     of_failures: HashSet<Wording>,
     assertions: Assertions,
+    /// The latest `cas` requests that have not matched.
+    mismatches: u64,
+    /// The ids of the faults that are not healed.
+    in_force: BTreeSet<i64>,
     is_counting: bool,
+    is_setting_up: bool,
     has_had_fault: bool,
     healed_at: u64,
+    first_served_at: Option<u64>,
+    /// The first success since a healing.
+    served_again_at: u64,
+    /// When the load last went on after a pause, in which no part was asked.
+    resumed_at: u64,
+    last_operation_at: u64,
+    /// When each node last served a change.
+    changed_at: BTreeMap<Name, u64>,
 }
 
 impl Shares {
@@ -100,16 +123,30 @@ impl Shares {
             usual: HashSet::new(),
             of_failures: HashSet::new(),
             assertions: Assertions::default(),
+            mismatches: 0,
+            in_force: BTreeSet::new(),
             is_counting: false,
+            is_setting_up: false,
             has_had_fault: false,
             healed_at: 0,
+            first_served_at: None,
+            served_again_at: 0,
+            resumed_at: 0,
+            last_operation_at: 0,
+            changed_at: BTreeMap::new(),
         }
     }
 
     /// Counts the next event of the history.
     pub fn note(&mut self, event: &Event) {
+        // A rare read may have worked only in the set-up. Failures there belong to the start of the system.
+        let has_worked_in_setup = || {
+            self.is_setting_up
+                && event.f == *"read"
+                && matches!(event.event_type, EventType::Invoke | EventType::Ok)
+        };
         match event.process.number() {
-            Some(process) if self.is_counting => {
+            Some(process) if self.is_counting || has_worked_in_setup() => {
                 self.note_operation(process as usize % self.open.len(), event)
             }
             Some(_) => {}
@@ -122,32 +159,92 @@ impl Shares {
         self.healed_at
     }
 
+    /// Returns when the system first served after that.
+    pub fn served_again_at(&self) -> u64 {
+        self.served_again_at.max(self.healed_at)
+    }
+
+    /// Returns whether this node has served a change since healing, which a standby has not.
+    pub fn takes_changes(&self, node: &str) -> bool {
+        self.changed_at.iter().any(|(name, time)| name.as_str() == node && *time > self.healed_at)
+    }
+
     fn note_nemesis(&mut self, event: &Event) {
         if event.f == *PhaseEvent::NAME {
             let name = PhaseEvent::read(&event.value).phase.unwrap_or_default();
             self.is_counting = [phase::LOAD, phase::HEAL, phase::RECOVERY].contains(&name.as_str());
+            self.is_setting_up = name == phase::SETUP;
             match name.as_str() {
-                phase::LOAD => self.healed_at = event.time,
-                phase::RECOVERY => self.end_baseline(event.time),
+                phase::LOAD => self.begin_load(event.time),
+                phase::RECOVERY => {
+                    self.end_baseline(event.time);
+                    self.in_force.clear();
+                }
                 _ => {}
             }
+        } else if event.f == *LongerWaitEvent::NAME {
+            self.resumed_at = event.time;
         } else if event.f == *BrokenRuleEvent::NAME {
             if self.has_had_fault && BrokenRuleEvent::read(&event.value).is_some_and(|it| it.is_assertion) {
-                let Assertions { count, first, last } = &mut self.assertions;
-                *first = if *count == 0 { event.time } else { *first };
-                *last = event.time;
-                *count += 1;
+                self.assertions.note_failure(event.time, self.in_force.is_empty().then_some(self.healed_at));
             }
         } else if self.is_counting {
             let FaultEvent { action, began, id, .. } = FaultEvent::read(&event.value);
             if action == Some(Action::Install) {
-                self.end_baseline(began.unwrap_or(event.time));
+                let began = began.unwrap_or(event.time);
+                if !self.has_had_fault {
+                    self.assume_reads_of_peers();
+                }
+                self.note_suspects(began);
+                self.end_baseline(began);
                 self.has_had_fault = true;
+                let outcome = event.extra.as_ref().and_then(|extra| extra.outcome.as_ref());
+                self.in_force.extend(id.filter(|_| outcome.is_none_or(|it| it.as_str() != "skipped")));
+            } else if action == Some(Action::Heal) {
+                self.in_force.retain(|other| Some(*other) != id);
             }
             // The final healing has no id, and is recorded also if nothing was left to heal.
             if action.is_some() && id.is_some() {
                 self.healed_at = event.time;
             }
+        }
+    }
+
+    /// The set-up shows that a read has worked, but not how often it fails.
+    fn begin_load(&mut self, time: u64) {
+        self.healed_at = time;
+        self.first_served_at = None;
+        self.open.fill(None);
+        for cell in self.cells.values_mut() {
+            *cell = Cell::served_once(time);
+        }
+    }
+
+    /// Reads can be too rare to reach every address before the faults. One that takes changes reads like its peers.
+    fn assume_reads_of_peers(&mut self) {
+        let working = || self.cells.iter().filter(|(_, cell)| cell.all.served > 0).map(|(key, _)| key);
+        let Some(read) = working().map(|(f, _)| f).find(|f| f.as_str() == "read").cloned() else { return };
+        for address in Vec::from_iter(working().map(|(_, (address, _))| *address)) {
+            self.cells
+                .entry((read.clone(), (address, false)))
+                .or_insert_with(|| Cell::served_once(self.healed_at));
+        }
+    }
+
+    /// One success after the last fault does not clear what has kept failing after an earlier one.
+    fn note_suspects(&mut self, next_fault: u64) {
+        if !self.has_had_fault || !self.in_force.is_empty() {
+            return;
+        }
+        for cell in self.cells.values_mut() {
+            let calm = Vec::from_iter(cell.since(self.healed_at).filter(|it| it.to < next_fault));
+            let is_late_failure =
+                |it: &Answer| it.sighting.is_failure() && it.from >= self.healed_at + SECOND;
+            let streaks = calm.split_inclusive(|it| it.sighting.is_failure());
+            let ended = streaks.filter(|streak| streak.last().is_some_and(is_late_failure));
+            // No longer streak could be seen to outlast it.
+            let longest = ended.map(|streak| (streak.len() - 1).min(RECENT / 4) as u64).max();
+            cell.streak_before_relapse = cell.streak_before_relapse.max(longest);
         }
     }
 
@@ -161,7 +258,11 @@ impl Shares {
 
     fn note_operation(&mut self, client: usize, event: &Event) {
         let f = event.f.as_str();
+        let previous = std::mem::replace(&mut self.last_operation_at, event.time);
         if event.is_invoke() {
+            if event.time > previous + PAUSE {
+                self.resumed_at = event.time;
+            }
             self.rules.observe(f);
             self.open[client] = Some((event.time, self.rules.is_attempt(f, || &event.value)));
             return;
@@ -176,6 +277,7 @@ impl Shares {
             return;
         };
         let sighting = match class {
+            _ if self.misses_every_match(f, class) => Sighting::Failed,
             // A server that refuses every change can still say that its queue is empty.
             Class::Served if is_change && !self.rules.is_progress(f, || &event.value) => Sighting::Refused,
             Class::Served => Sighting::Served,
@@ -184,6 +286,9 @@ impl Shares {
             Class::Unmarked => self.guess(fields),
             Class::Failed => self.remember_failure(event.event_type, fields),
         };
+        if class == Class::Served {
+            self.note_success(event, is_change);
+        }
         let key = (event.f.clone(), (client % self.addresses.len().max(1), is_change));
         if self.cells.len() >= MAX_CELLS && !self.cells.contains_key(&key) {
             return;
@@ -195,12 +300,25 @@ impl Shares {
             ..Cell::default()
         });
         cell.all.add(sighting);
+        if !self.has_had_fault && self.first_served_at.is_some_and(|first| from < first + START) {
+            cell.at_first.add(sighting);
+        }
         if cell.recent.len() == RECENT {
             cell.recent.pop_front();
         }
         cell.recent.push_back(Answer { from, to: event.time, sighting });
-        if !class.is_served() {
+        if !sighting.is_answer() {
             cell.last_error = Some(shorten(&wording::text(fields), MAX_ERROR_CHARS));
+        }
+    }
+
+    fn note_success(&mut self, event: &Event, is_change: bool) {
+        self.first_served_at.get_or_insert(event.time);
+        if self.served_again_at < self.healed_at {
+            self.served_again_at = event.time;
+        }
+        if let Some(node) = event.node.as_ref().filter(|_| is_change) {
+            self.changed_at.insert(node.clone(), event.time);
         }
     }
 
@@ -223,12 +341,39 @@ impl Shares {
         Sighting::Failed
     }
 
-    /// Returns whether a plain assertion has failed too recently to say that it has stopped.
-    pub(crate) fn has_failing_assertion(&self, now: u64) -> bool {
-        let Assertions { count, first, last } = self.assertions;
-        let Some(intervals) = count.checked_sub(1) else { return false };
-        let quiet = (INTERVALS * (last - first) / intervals.max(1)).max(SECOND);
-        last >= self.healed_at && now < last.saturating_add(quiet)
+    /// Returns whether a built-in `cas` is refused so often in a row that this must stand for a failure.
+    fn misses_every_match(&mut self, f: &str, class: Class) -> bool {
+        if f != "cas" || self.rules.declared.custom || !class.is_served() {
+            return false;
+        }
+        self.mismatches = if class == Class::Served { 0 } else { self.mismatches + 1 };
+        if self.mismatches < MISSED_MATCHES {
+            return false;
+        }
+        let cells = self.cells.iter().filter(|((name, _), _)| name.as_str() == f);
+        let before: Counts = cells.map(|(_, cell)| cell.before_faults()).sum();
+        self.mismatches * before.served > MISSED_MATCHES * before.answers()
+    }
+
+    /// Returns the time from which the plain assertions count as having stopped failing.
+    pub fn assertions_stop_at(&self) -> u64 {
+        self.assertions.stopped_at(self.healed_at)
+    }
+
+    /// Returns how many requests there are to compare with after a fault, or `None` if no later one will count.
+    pub fn baseline(&self) -> Option<u64> {
+        let is_growing = !self.has_had_fault && self.rules.measure == ProgressMeasure::Changes;
+        is_growing.then(|| self.cells.values().map(|cell| cell.all.total()).sum())
+    }
+
+    /// Returns the reads at the address of this client.
+    pub(crate) fn reads_of(&self, client: u32) -> PartSeen {
+        self.see_side((client as usize % self.addresses.len().max(1), false))
+    }
+
+    fn see_side(&self, side: Side) -> PartSeen {
+        let cells = self.cells.iter().filter(|((_, it), _)| *it == side);
+        self.see(&Vec::from_iter(cells.map(|(_, cell)| cell)), 0)
     }
 
     /// Returns what each part has shown by `now`, the widest first. The clients of the `exempt` nodes do not count.
@@ -272,15 +417,15 @@ impl Shares {
         let mut stopped = Vec::new();
         let mut successors = [0_usize; 2];
         for side in sides {
-            let cells =
-                Vec::from_iter(self.cells.iter().filter(|((_, it), _)| *it == side).map(|(_, cell)| cell));
-            let seen = self.see(&cells, 0);
+            let seen = self.see_side(side);
             let is_serving = seen.lately.served > 0;
             let has_served = seen.before_faults.served > 0;
             let is_unknown = seen.before_faults.total() == 0 && seen.before_healing.served > 0;
             if is_serving {
                 in_service.insert(side);
-                successors[usize::from(side.1)] += usize::from(!has_served);
+                // Reads can be too rare to have reached every address before the faults.
+                let was_standby = !has_served && (side.1 || seen.before_faults.total() > 0);
+                successors[usize::from(side.1)] += usize::from(was_standby);
             } else if has_served || is_unknown {
                 stopped.push(side);
             }
@@ -308,12 +453,20 @@ impl Shares {
         let failing = cells.iter().filter(|cell| cell.since(since).any(|it| !it.sighting.is_answer()));
         let last_failing =
             failing.max_by_key(|cell| cell.since(since).filter(|it| !it.sighting.is_answer()).count());
+        let relapses = &answers[first_answer.min(after_failures)..after_failures];
+        let streaks = relapses.split(|it| it.sighting.is_failure()).skip(1).filter(|_| self.has_had_fault);
         PartSeen {
+            at_first: cells.iter().map(|cell| cell.at_first).sum(),
             before_faults: cells.iter().map(|cell| cell.before_faults()).sum(),
             before_healing: all.without(count(&answers)),
             since_healing: count(&answers),
             lately: count(&answers[answers.len() / 2..]),
-            relapses: count(&answers[first_answer.min(after_failures)..after_failures]),
+            relapses: count(relapses),
+            streak_between_relapses: streaks.map(|it| count(it).answers()).max().unwrap_or(0),
+            streak_before_relapse: cells
+                .iter()
+                .filter_map(|cell| cell.streak_before_relapse)
+                .reduce(u64::saturating_add),
             streak: count(&answers[after_failures..]).answers(),
             is_asked: self.is_asked(cells, all.total(), now),
             error: last_failing.and_then(|cell| cell.last_error.clone()),
@@ -330,7 +483,12 @@ impl Shares {
         let usual = (last.from - first) / count.saturating_sub(1).max(1);
         // A request that hangs is counted only at its timeout.
         let is_hanging = self.open.iter().flatten().any(|(sent, _)| now.saturating_sub(*sent) > usual);
-        let hang = if is_hanging || !last.sighting.is_answer() { 2 * self.op_timeout } else { 0 };
-        now < last.to.max(self.healed_at).saturating_add(INTERVALS * usual + hang)
+        let mut latest = cells.iter().flat_map(|cell| cell.recent.iter().rev().take(INTERVALS as usize));
+        let hang = if is_hanging || latest.any(|answer| !answer.sighting.is_answer()) {
+            2 * self.op_timeout
+        } else {
+            0
+        };
+        now < last.to.max(self.healed_at).max(self.resumed_at).saturating_add(INTERVALS * usual + hang)
     }
 }

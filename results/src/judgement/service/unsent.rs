@@ -22,6 +22,7 @@ pub(crate) enum Freezes {
 }
 
 /// A request that no client was free to send. Times are in ns.
+#[derive(Clone, Copy)]
 pub(crate) struct Unsent {
     pub(super) due: u64,
     pub(super) answered: u64,
@@ -70,7 +71,29 @@ pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freeze
             add(&freeze, interval.saturating_mul(nodes as u64), &of_all);
         }
     }
+    if nodes > 1 {
+        even_out(sent, &mut unsent, nodes, clients);
+    }
     unsent
+}
+
+/// The clients of a slow node send few requests, but users send it as many as the others. Those would fare alike.
+fn even_out(sent: &[Request<'_>], unsent: &mut Vec<Unsent>, nodes: usize, clients: usize) {
+    let mut by_node = vec![Vec::new(); nodes];
+    let as_due =
+        sent.iter().enumerate().map(|(witness, it)| Unsent { due: it.from, answered: it.to, witness });
+    for request in as_due.chain(unsent.iter().copied()) {
+        by_node[sent[request.witness].client as usize % nodes].push(request);
+    }
+    let per_client = |node: usize| by_node[node].len() / (node..clients).step_by(nodes).count().max(1);
+    let Some(busiest) = (0..nodes).max_by_key(|node| per_client(*node)) else { return };
+    for node in (0..nodes).filter(|node| 2 * per_client(*node) < per_client(busiest)) {
+        let own = &by_node[node];
+        let missing = by_node[busiest].len().saturating_sub(own.len());
+        let copies = (0..missing).filter_map(|number| own.get(number * own.len() / missing));
+        let counts = |it: &&Unsent| sent[it.witness].is_served() && sent[it.witness].has_latency();
+        unsent.extend(copies.filter(counts));
+    }
 }
 
 /// Returns the times in which all of these clients waited.

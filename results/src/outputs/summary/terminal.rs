@@ -288,9 +288,14 @@ impl FullSummary<'_> {
         if !is_brief && outages > 0 {
             screen.row("outages", self.outage_lines(outages), 3);
         } else if let count @ 1.. = self.overview.outage_count() {
+            // A limit is about the whole service, so its figure can be lower.
+            let longest = self.overview.outages.iter().max_by_key(|outage| outage.to - outage.from);
+            let has_limits = self.results.checker(LIMITS).is_some();
+            let part =
+                longest.filter(|_| has_limits).map(|it| format!(" ({})", it.affected())).unwrap_or_default();
             screen.row(
                 "outages",
-                [format!("{count}, at most {:.1} s long", self.overview.longest_outage())],
+                [format!("{count}, at most {:.1} s long{part}", self.overview.longest_outage())],
                 1,
             );
         }

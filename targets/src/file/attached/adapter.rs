@@ -11,7 +11,7 @@ use checkers::{Name, Process};
 use workloads::Client;
 
 use super::{AttachedTarget, Clients, tls};
-use crate::adapter::own_requests::{Destination, OwnRequests};
+use crate::adapter::own_requests::{Destination, LoginError, OwnRequests};
 use crate::adapter::secrets::Referred;
 use crate::adapter::service::{RestartPolicy, Role, Service, StartStep};
 use crate::adapter::{
@@ -319,6 +319,7 @@ impl Drills for AttachedTarget {
     }
 }
 
+#[async_trait]
 impl OwnRequests for AttachedTarget {
     fn outline(&self) -> Outline {
         self.inner().capabilities().own_requests.map(OwnRequests::outline).unwrap_or_default()
@@ -337,6 +338,12 @@ impl OwnRequests for AttachedTarget {
 
     fn script(&self, case: &Case, options: &TargetOptions) -> Option<String> {
         self.inner().capabilities().own_requests?.script(case, &self.for_servers(options))
+    }
+
+    async fn login_error(&self, to: Destination<'_>) -> Option<LoginError> {
+        let inner = self.inner().capabilities().own_requests?;
+        let options = &self.for_servers(to.options);
+        inner.login_error(Destination { cluster: &self.servers(to.cluster), home: to.home, options }).await
     }
 
     fn tokens(&self) -> Vec<String> {

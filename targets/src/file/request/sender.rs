@@ -13,12 +13,14 @@ use super::render::{Kept, Renderer, plain};
 use super::reply::{Meaning, REFUSED_CALL, Reply, UNAUTHORIZED, is_true};
 use super::session::{Session, names_secret};
 use super::{Purpose, Request, Way, links, pages};
+use crate::adapter::own_requests::LoginError;
 use crate::clients::error::ClientError;
 use crate::clients::web::{BodyEnd, HttpRequest, MAX_BODY, WebConnection};
 use crate::file::command;
 use crate::file::template::{Scope, Templates};
 
 pub(in crate::file) const CHANGING_PAGES: &str = "the list has pages, and changed while they were read";
+const SERVER_ERROR: u16 = 500;
 const MAX_REDIRECTS: usize = 5;
 const MAX_PAGES: usize = 10_000;
 /// The timeout of the operation usually ends a command first.
@@ -124,13 +126,40 @@ impl Sender {
             let scope = self.around.scope.with([("fresh", fresh().into())]);
             for step in &session.login {
                 require(step, self.send_alone(step, &scope, &mut kept).await)?;
-                let values = kept.values.values().map(plain).chain(kept.cookies.0.values().cloned());
-                values.for_each(|value| session.add_login_token(&value));
+                note_tokens(&session, &kept);
             }
             session.share(kept);
             *logins += 1;
         }
         Ok(*logins)
+    }
+
+    /// Repeats the login for this sender alone.
+    pub(in crate::file) async fn login_error(&mut self) -> Option<LoginError> {
+        let session = Arc::clone(&self.around.session);
+        let mut kept = Kept::default();
+        let scope = self.around.scope.with([("fresh", fresh().into())]);
+        for step in session.login.iter().take_while(|step| matches!(step.way, Way::Http(_))) {
+            let Answered { meaning, reply, .. } = match self.send_alone(step, &scope, &mut kept).await {
+                Ok(answered) => answered,
+                Err(SendError::Client(error)) => {
+                    return Some(LoginError::Failed(session.mask(error.to_string())));
+                }
+                Err(SendError::Mistake(_)) => return None,
+            };
+            note_tokens(&session, &kept);
+            if meaning != Meaning::Success {
+                let error = session.mask(format!("{} gave {}", reply.request, reply.brief()));
+                let is_failure = reply.status >= SERVER_ERROR || reply.status == UNAUTHORIZED;
+                let is_throttled = reply.headers("retry-after").next().is_some();
+                return Some(if is_failure && !is_throttled {
+                    LoginError::Failed(error)
+                } else {
+                    LoginError::Refused(error)
+                });
+            }
+        }
+        None
     }
 
     async fn send_with_login(&mut self, request: &Request, scope: &Scope, kept: &mut Kept) -> Sent<Answered> {
@@ -351,6 +380,12 @@ impl Sender {
         let request = format!("{} {}", ask.method, ask.path.split('?').next().unwrap_or_default());
         Ok((Reply { request, headers: head.headers, ..Reply::new(response.status, response.body) }, head.end))
     }
+}
+
+/// Lets the run mask all that a login has kept.
+fn note_tokens(session: &Session, kept: &Kept) {
+    let values = kept.values.values().map(plain).chain(kept.cookies.0.values().cloned());
+    values.for_each(|value| session.add_login_token(&value));
 }
 
 fn reply_of_command(output: command::Output) -> Result<Reply, ClientError> {

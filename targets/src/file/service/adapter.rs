@@ -11,7 +11,7 @@ use workloads::Client;
 
 use super::{Kind, ServiceTarget, once};
 use crate::adapter::membership::Membership;
-use crate::adapter::own_requests::{Destination, OwnRequests};
+use crate::adapter::own_requests::{Destination, LoginError, OwnRequests};
 use crate::adapter::secrets::Referred;
 use crate::adapter::service::{Role, Servers, Service, StartStep};
 use crate::adapter::{About, Adapter, Capabilities, UserPrograms};
@@ -257,6 +257,7 @@ impl UserPrograms for ServiceTarget {
     }
 }
 
+#[async_trait]
 impl OwnRequests for ServiceTarget {
     fn outline(&self) -> Outline {
         self.front.outline()
@@ -274,6 +275,12 @@ impl OwnRequests for ServiceTarget {
 
     fn script(&self, case: &Case, options: &TargetOptions) -> Option<String> {
         self.front.script(case, &self.own_options(options, 1))
+    }
+
+    async fn login_error(&self, to: Destination<'_>) -> Option<LoginError> {
+        let cluster = &self.serving().among(to.cluster);
+        let options = &self.own_options(to.options, cluster.len());
+        self.front.login_error(Destination { cluster, home: to.home, options }).await
     }
 
     fn tokens(&self) -> Vec<String> {

@@ -8,14 +8,15 @@ use super::Phases;
 impl Phases<'_> {
     /// Returns the final reads, which cover every key that was written.
     pub(super) fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
-        let workload = &self.plan.workload;
-        let reads = workload.final_generator(options)?;
-        let remaining =
-            workload.remaining_reads(options).filter(|_| !self.plan.backend.kind().has_virtual_time());
-        Some(match remaining {
+        let reads = self.plan.workload.final_generator(options)?;
+        Some(match self.remaining_reads(options) {
             Some(remaining) => reads.then(remaining).boxed(),
             None => reads,
         })
+    }
+
+    pub(super) fn remaining_reads(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        self.plan.workload.remaining_reads(options).filter(|_| !self.plan.backend.kind().has_virtual_time())
     }
 
     pub(super) fn count_shares(&self) {

@@ -16,8 +16,8 @@ const POLL_INTERVAL: u64 = 50_000_000;
 /// A healthy system is asked for a streak of answers for at most this part of the time limit.
 const STREAK_DIVISOR: u32 = 14;
 /// In a short run, it is asked for so many requests, but no longer than this.
-const MIN_REQUESTS: f64 = 16.0;
-const MAX_TIME_FOR_THEM: f64 = 1.0;
+const MIN_REQUESTS: f64 = 32.0;
+const MAX_TIME_FOR_THEM: f64 = 2.0;
 
 /// What a run still wants to see after every client was served.
 pub(in crate::engine::run) struct Claims<'a> {
@@ -52,7 +52,7 @@ impl Claims<'_> {
         let for_streak = for_requests.max(self.plan.time_limit / STREAK_DIVISOR).as_nanos() as u64;
         let is_open = self.recorder.shares(|shares| {
             let demands =
-                if now < shares.healed_at() + for_streak { Demands::Streak } else { Demands::Answer };
+                if now < shares.served_again_at() + for_streak { Demands::Streak } else { Demands::Answer };
             shares.is_open(demands, self.exempt, now)
         });
         is_open == Some(true)

@@ -65,11 +65,16 @@ impl BetweenFaults {
         self.last_end = Some(runner.recorder.now());
     }
 
-    /// Returns `None` unless an operation or an address of the user's code still fails.
+    /// Returns `None` unless an operation or an address of the user's code still fails, or has no baseline yet.
     fn await_claims(&self, runner: &FaultRunner) -> Option<Readiness> {
         let settings = runner.parts.settings.as_ref().filter(|settings| settings.has_own_code)?;
         let now = runner.recorder.now();
-        let is_overdue = Duration::from_nanos(now.saturating_sub(self.last_end?)) >= settings.limit;
+        let Some(last_end) = self.last_end else {
+            let requests = runner.recorder.shares(Shares::baseline)??;
+            let waited = Duration::from_nanos(now.saturating_sub(runner.recorder.shares(Shares::healed_at)?));
+            return settings.baseline.needs_more(requests, waited).then_some(Readiness::Awaited);
+        };
+        let is_overdue = Duration::from_nanos(now.saturating_sub(last_end)) >= settings.limit;
         let readiness = if is_overdue { Readiness::Overdue } else { Readiness::Awaited };
         runner.has_open_claim(is_overdue, now).then_some(readiness)
     }

@@ -48,7 +48,7 @@ pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Judged {
     if measured.due.is_some() {
         let unsent = number(latencies.unsent.len() as u64);
         sentence +=
-            &format!(". These counts include {unsent} that were due while the clients waited for answers");
+            &format!(". The total includes {unsent} that were due while the clients waited for answers");
     }
     judged.saying(sentence, vec![witness.call])
 }

@@ -10,6 +10,7 @@ use crate::judgement::observation::ExcuseRule;
 use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::restart_policy::is_orderly;
 use crate::judgement::service::answers::Class;
+use crate::judgement::service::sample::{PROOF_OF_SHARE, Sample};
 use crate::judgement::service::stalls::Stalls;
 use crate::judgement::service::{Kind, Part, Request, success_times};
 use crate::record::fault_classes::Effect;
@@ -29,6 +30,12 @@ const GRACE: u64 = SECOND;
 const STEADY: u64 = SECOND;
 /// Failures that began this long before a fault are not due to it.
 const UNRELATED: u64 = SECOND / 2;
+/// The probes of a circuit breaker fail too. They stay below this share, and below so many a second at each node.
+const HARMFUL_SHARE: f64 = 0.2;
+const HARMFUL_RATE: f64 = 3.0;
+const MIN_PARTIAL_FAILURES: f64 = 8.0;
+/// A share of failures has ended if so many were to be expected since the last one.
+const MISSED_FAILURES: f64 = 5.0;
 
 /// A fault that affects only optional roles.
 struct Absence<'a> {
@@ -52,6 +59,8 @@ struct Stop {
     from: u64,
     to: u64,
     calls: Vec<usize>,
+    /// How many other requests succeeded meanwhile.
+    served: usize,
     /// Whether it is long enough without the stalls of the harness.
     is_proven: bool,
 }
@@ -86,9 +95,11 @@ pub(super) fn judge(run: &Run<'_>, names: &[String]) -> Vec<Judged> {
     let mut services = Service::all(run, &others);
     services.extend(jobs.as_ref().map(|jobs| Service::of_jobs(run, jobs, &others)));
     let stops = absences.iter().flat_map(|absence| {
-        services.iter().filter_map(|service| service.stop(run, absence, &absences)).collect::<Vec<_>>()
+        let stop =
+            |it: &Service<'_>| it.stop(run, absence, &absences).or_else(|| it.partial_stop(run, absence));
+        Vec::from_iter(services.iter().filter_map(stop))
     });
-    if let Some(stop) = stops.max_by_key(|stop| (stop.is_proven, stop.to - stop.from)) {
+    if let Some(stop) = stops.max_by_key(|stop| (stop.is_proven, stop.served == 0, stop.to - stop.from)) {
         return vec![describe(run, &stop, &optional, &absences)];
     }
     if let Some(judged) = undecided(run, &services, &optional, &absences) {
@@ -194,17 +205,18 @@ fn describe(run: &Run<'_>, stop: &Stop, optional: &[&StoredRole], absences: &[Ab
     let roles = Vec::from_iter(optional.iter().filter(is_hit).map(|role| role.name.clone()));
     let names = role_list(&roles);
     let length = duration(stop.to - stop.from);
-    let sentence = format!(
-        "the service must work without {names}, but no {} succeeded from {} until that fault was healed: {} failed \
-         or waited over {length}",
-        stop.noun,
-        moment(stop.from),
-        counted(stop.calls.len() as u64, "request"),
-    );
+    let Stop { noun, served, .. } = stop;
+    let time = format!("from {} until that fault was healed", moment(stop.from));
+    let failed = counted(stop.calls.len() as u64, "request");
+    let (state, what) = match served {
+        0 => ("down", format!("no {noun} succeeded {time}: {failed} failed or waited over {length}")),
+        _ => ("partly down", format!("{time}, {failed} failed and {served} of the same kind succeeded")),
+    };
+    let sentence = format!("the service must work without {names}, but {what}");
     let status = if stop.is_proven { LimitStatus::Broken } else { LimitStatus::Stalled };
     let ends = stop.calls.first().into_iter().chain(stop.calls.last()).copied().collect();
     let judged =
-        Judged::new(Limit::ServesWithout { roles }, status, format!("down for {length} without {names}"));
+        Judged::new(Limit::ServesWithout { roles }, status, format!("{state} for {length} without {names}"));
     judged.over(stop.from, stop.to).saying(sentence, ends)
 }
 
@@ -305,6 +317,12 @@ fn invoked_in<'r, 'a>(requests: &'r [&'a Request<'a>], span: Range<u64>) -> &'r 
     let from = requests.partition_point(|request| request.from < span.start);
     let to = requests.partition_point(|request| request.from < span.end);
     &requests[from..to.max(from)]
+}
+
+fn sample(requests: &[&Request<'_>]) -> Sample {
+    let good = requests.iter().filter(|request| request.is_served()).count();
+    let bad = requests.iter().filter(|request| request.class == Class::Failed).count();
+    Sample { good: good as f64, bad: bad as f64 }
 }
 
 /// Returns when a request had failed. One that is served only after the healing has failed once it was slow.
@@ -453,7 +471,45 @@ impl<'a> Service<'a> {
             from,
             to,
             calls: failures.iter().map(|request| request.call).collect(),
+            served: 0,
             is_proven: Stalls::of(run.log, GRACE).remainder(from, to) >= least,
+        })
+    }
+
+    /// Finds a share of the requests that keeps failing among successes, such as those that miss a cache.
+    fn partial_stop(&self, run: &Run<'_>, absence: &Absence<'_>) -> Option<Stop> {
+        let began = absence.attempt.time;
+        let to = absence.span.end;
+        let late = invoked_in(&self.requests, absence.span.start.saturating_add(GRACE)..to);
+        let late = &late[late.iter().position(|request| request.is_served())?..];
+        let from = late[0].from;
+        let is_disturbed = self.disturbed_after(began) < to;
+        if is_disturbed || self.usual_wait.is_some() || to - from < GRACE / 2 {
+            return None;
+        }
+        let during = sample(late);
+        let usual = sample(invoked_in(&self.requests, 0..run.log.attempts.first()?.time));
+        let just_before = sample(invoked_in(&self.requests, began.saturating_sub(STEADY)..began));
+        let is_new = during.exceeds(usual)
+            && during.exceeds(just_before)
+            && during.evidence_against(usual) >= PROOF_OF_SHARE;
+        let (first, last) = late.split_at(late.len() / 2);
+        let streak = late.iter().rev().take_while(|request| request.class != Class::Failed).count();
+        let probes = HARMFUL_RATE * run.serving_nodes().len() as f64 * (to - from) as f64 / SECOND as f64;
+        let is_harmful = |half: Sample| half.share() >= HARMFUL_SHARE || half.bad >= probes / 2.0;
+        let lasts = is_harmful(sample(first))
+            && is_harmful(sample(last))
+            && streak as f64 * during.share() < MISSED_FAILURES;
+        // The circuit breakers of several workers open one after the other.
+        let at_first = sample(invoked_in(&self.requests, absence.span.start..from));
+        let is_steady = during.bad >= MIN_PARTIAL_FAILURES && 2.0 * sample(last).share() > at_first.share();
+        (is_new && lasts && is_steady).then(|| Stop {
+            noun: self.noun.clone(),
+            from,
+            to,
+            calls: late.iter().filter(|it| it.class == Class::Failed).map(|it| it.call).collect(),
+            served: during.good as usize,
+            is_proven: Stalls::of(run.log, GRACE).remainder(from, to) >= GRACE / 2,
         })
     }
 }

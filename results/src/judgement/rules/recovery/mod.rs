@@ -25,7 +25,7 @@ use crate::record::final_wait::FinalWaitEvent;
 use crate::record::nemesis::events::phase;
 use crate::record::nemesis::{Mark, NemesisLog, Outcome};
 use crate::record::parts::{StuckPart, StuckPartEvent};
-use crate::record::recovery_wait::{ClientsSeen, OpenCall, PartSeen, RecoveryWait};
+use crate::record::recovery_wait::{ClientsSeen, OpenCall, PartSeen, RecoveryWait, Sought};
 use crate::record::run_results::RunResults;
 use crate::text::stable::stable;
 use parts::Standing;
@@ -82,6 +82,7 @@ pub(crate) fn failure(
         _ if matches!(Unrecovered::of(log), Some(Unrecovered::Call(_))) => {
             ("a call never returns".to_owned(), String::new())
         }
+        _ if failed_login(log).is_some() => ("the login fails".to_owned(), String::new()),
         _ if FinalWaitEvent::of(log).is_some_and(|wait| wait.delivery_stopped) => {
             ("delivery stopped".to_owned(), String::new())
         }
@@ -97,7 +98,21 @@ pub(crate) fn failure(
         }
         false => (FailureKind::NotJudged, "served neither during the load nor after it"),
     };
-    let mut failure = Failure::new(kind, &detail, format!("the system {what}: {reason}.{error}"));
+    let sentence = format!("the system {what}: {reason}.{error}");
+    // A server gives one error for many defects, so a known one must not stand for other requests.
+    let of_extent = |extent| Failure::new(kind, &format!("{extent} fail with {detail}"), sentence.clone());
+    let mut failure = match ClientsSeen::of(log).filter(|_| !error.is_empty()) {
+        Some(ClientsSeen { parts: Some(parts), .. }) if Unrecovered::of(log).is_some() => {
+            of_extent(parts::extent(&parts))
+        }
+        Some(seen) if seen.refuses_changes && kind == FailureKind::NotRecovered => {
+            let mut failure = of_extent(parts::CHANGES);
+            // Version 0.5 named only the error.
+            failure.add_alias(kind.name(), &detail);
+            failure
+        }
+        _ => Failure::new(kind, &detail, sentence),
+    };
     if hangs_from_start {
         // Version 0.4 gave it this name.
         failure.add_alias(FailureKind::NotJudged.name(), &detail);
@@ -106,6 +121,14 @@ pub(crate) fn failure(
         failure.nodes = nodes;
     }
     Some(Failure { rests_on_wait: true, ..failure })
+}
+
+/// Returns the error of a login that no longer works.
+pub(crate) fn failed_login(log: &NemesisLog) -> Option<String> {
+    log.marks_of::<Recovery>().find_map(|mark| match RecoveryWait::of(mark)?.awaited {
+        Sought::Login(error) => Some(error),
+        _ => None,
+    })
 }
 
 /// A system that never served may only be misconfigured, unless a fault struck before it could. If it then exited,

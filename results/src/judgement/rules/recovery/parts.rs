@@ -2,21 +2,20 @@
 //!
 //! While a part is open, the run keeps asking. When the recovery limit has passed, the part stands as it is.
 
+use crate::judgement::service::sample::{PROOF_OF_SHARE, Sample};
 use crate::judgement::service::shares::Shares;
 use crate::record::recovery_wait::{Counts, PartSeen};
 use crate::text::words::{clean, counted, number};
 
 /// So many answers in a row show that a part works. One that fails a fifth of its requests gives them once in 800.
 const FULL_STREAK: u64 = 30;
+/// A part that has failed between two faults must give at least so many.
+const STREAK_OF_SUSPECT: u64 = 10;
 /// After a relapse, a streak must be this many times too long to be luck.
 const ODDS_AGAINST_LUCK: f64 = 1000.0;
 /// So many requests show a share of failures.
 const SAMPLE: u64 = 40;
-/// A part is worse if its share of failures has grown by this factor, and by this much more.
-const GROWTH: f64 = 1.5;
-const MARGIN: f64 = 0.04;
-/// The logarithms of the likelihood ratios that prove a change. A steady share reaches the first once in 10,000.
-const PROOF_OF_SHARE: f64 = 7.0;
+/// The logarithm of the likelihood ratio that proves that a part has stopped.
 const PROOF_OF_SILENCE: f64 = 5.0;
 /// Below this, more requests after the faults cannot make up for too few before them.
 const NO_PROOF_POSSIBLE: f64 = 5.0;
@@ -24,8 +23,11 @@ const NO_PROOF_POSSIBLE: f64 = 5.0;
 const MIN_FAILURES: u64 = 3;
 /// So many failures, and a third of the requests, do not pass as steady errors that nobody saw before the faults.
 const MANY_FAILURES: u64 = 10;
+/// The burst of a rate limit makes the start better too, but not by this factor.
+const DECLINE: f64 = 3.0;
 /// A part that is as likely as this to have no success was too rare to claim anything.
 const LIKELY: f64 = 0.2;
+pub(super) const CHANGES: &str = "changes";
 const MAX_NAME_BYTES: usize = 100;
 const MAX_ERROR_BYTES: usize = 200;
 
@@ -36,7 +38,7 @@ pub(crate) enum Standing {
     Shown,
     /// It has not worked, but the requests were too few.
     TooFew,
-    /// It fails often, but the requests before the faults were too few to call that a change.
+    /// It fails often, but that began before the faults, or the requests before them were too few to compare.
     NoBaseline,
     /// It fails with errors that may be refusals.
     Unmarked,
@@ -57,46 +59,20 @@ pub enum Demands {
 impl Shares {
     /// Returns whether more requests could settle the recovery of a part, or show that an assertion has stopped failing.
     pub fn is_open(&self, demands: Demands, exempt: &[String], now: u64) -> bool {
-        self.has_failing_assertion(now) || self.parts(exempt, now).iter().any(|part| part.is_open(demands))
+        let is_open =
+            |part: &PartSeen| part.is_open(demands) || demands != Demands::NoSymptom && part.may_relapse();
+        now < self.assertions_stop_at() || self.parts(exempt, now).iter().any(is_open)
+    }
+
+    /// Returns whether further reads at the address of this client would say more about it.
+    pub fn lacks_reads_of(&self, client: u32) -> bool {
+        let reads = self.reads_of(client);
+        reads.streak < STREAK_OF_SUSPECT || !reads.has_lasting_streak()
     }
 
     /// Returns whether a part would count as broken if the wait ended now.
     pub fn has_broken_part(&self, now: u64) -> bool {
         self.parts(&[], now).iter().any(|part| part.standing() == Standing::Broken)
-    }
-}
-
-/// Answers and failures.
-#[derive(Clone, Copy)]
-struct Sample {
-    good: f64,
-    bad: f64,
-}
-
-impl Sample {
-    fn share(self) -> f64 {
-        self.bad / (self.good + self.bad).max(1.0)
-    }
-
-    /// Returns the logarithm of its likelihood, if requests fail with this probability.
-    fn likelihood(self, share: f64) -> f64 {
-        let term = |count: f64, probability: f64| if count > 0.0 { count * probability.ln() } else { 0.0 };
-        term(self.bad, share) + term(self.good, 1.0 - share)
-    }
-
-    fn exceeds(self, earlier: Sample) -> bool {
-        self.share() >= (GROWTH * earlier.share() + MARGIN).min(earlier.share().midpoint(1.0))
-    }
-
-    /// Returns the logarithm of how much better two shares explain the samples than one.
-    fn evidence_against(self, earlier: Sample) -> f64 {
-        let both = Sample { good: self.good + earlier.good, bad: self.bad + earlier.bad };
-        self.likelihood(self.share()) + earlier.likelihood(earlier.share()) - both.likelihood(both.share())
-    }
-
-    /// Returns the most evidence that any number of requests with this share could give.
-    fn possible_evidence_against(self, earlier: Sample) -> f64 {
-        earlier.likelihood(earlier.share()) - earlier.likelihood(self.share())
     }
 }
 
@@ -116,23 +92,40 @@ impl PartSeen {
     /// Returns whether it never failed before the faults, and mostly does now. A rare part, or one whose requests hang,
     /// has too few of its own to compare, so the whole service says how usual a failure was.
     fn has_turned(&self) -> bool {
-        let sample = |counts: Counts| Sample { good: counts.answers() as f64, bad: counts.failed as f64 };
-        let since = sample(self.since_healing);
-        let was_flawless = self.before_faults.answers() > 0 && self.before_faults.failed == 0;
-        was_flawless
-            && self.since_healing.failed >= MIN_FAILURES
-            && since.share().min(sample(self.lately).share()) >= 0.5
-            && since.exceeds(sample(self.service_before_faults))
-            && since.evidence_against(sample(self.service_before_faults)) >= PROOF_OF_SILENCE
+        self.before_faults.failed == 0 && self.mostly_fails_unlike_service()
     }
 
+    fn mostly_fails_unlike_service(&self) -> bool {
+        let since = Sample::of_failed(self.since_healing);
+        let usual = Sample::of_failed(self.service_before_faults);
+        self.before_faults.answers() > 0
+            && since.exceeds(Sample::of_failed(self.before_faults))
+            && self.since_healing.failed >= MIN_FAILURES
+            && since.share().min(Sample::of_failed(self.lately).share()) >= 0.5
+            && since.exceeds(usual)
+            && since.evidence_against(usual) >= PROOF_OF_SILENCE
+    }
+
+    /// Frequent failures pass as steady errors only if the run saw them from its start.
     fn fails_often_without_precedent(&self) -> bool {
         let is_often = |counts: Counts| 3 * counts.failed >= counts.total();
-        self.before_faults.answers() > 0
-            && self.service_before_faults.failed == 0
-            && self.since_healing.failed >= MANY_FAILURES
-            && is_often(self.since_healing)
-            && is_often(self.lately)
+        let was_flawless = self.before_faults.answers() > 0 && self.service_before_faults.failed == 0;
+        let is_new = is_often(self.lately) && is_often(self.since_healing)
+            || self.has_declined_since(self.before_faults);
+        let has_grown = is_often(self.lately) && self.has_declined_since(self.at_first)
+            || self.mostly_fails_unlike_service();
+        self.since_healing.failed >= MANY_FAILURES && (was_flawless && is_new || has_grown)
+    }
+
+    fn has_declined_since(&self, earlier: Counts) -> bool {
+        let first = Sample::of_failed(earlier);
+        // One of the many narrower parts may have had a lucky start.
+        let is_whole = self.operation.is_none() && self.changes.is_none();
+        let needed = if is_whole { NO_PROOF_POSSIBLE } else { PROOF_OF_SHARE };
+        let lately = Sample::of_failed(self.lately);
+        lately.share() >= DECLINE * first.share()
+            && lately.possible_evidence_against(first) >= needed
+            && lately.exceeds(first)
     }
 
     /// Returns whether wider parts speak for it: one failure of one operation at one address can be a dead connection.
@@ -149,6 +142,23 @@ impl PartSeen {
         let share = failures / (self.relapses.total() as f64 + 1.0);
         let needed = (ODDS_AGAINST_LUCK * failures).ln() / -(1.0 - share).ln();
         self.streak as f64 >= needed.max(FULL_STREAK as f64 / 2.0)
+            && self.outlasts(self.streak_between_relapses)
+    }
+
+    /// A part that comes and goes has had long streaks before.
+    fn outlasts(&self, earlier_streak: u64) -> bool {
+        2 * self.streak > 3 * earlier_streak
+    }
+
+    /// Returns whether it has failed long after an earlier fault, and may only not have done so yet after this one.
+    fn may_relapse(&self) -> bool {
+        let Some(earlier) = self.streak_before_relapse.filter(|_| self.is_asked && self.has_worked()) else {
+            return false;
+        };
+        match self.service_before_faults.failures() {
+            0 => self.streak < STREAK_OF_SUSPECT || !self.outlasts(earlier),
+            _ => self.since_healing.total() < STREAK_OF_SUSPECT,
+        }
     }
 
     pub(crate) fn is_open(&self, demands: Demands) -> bool {
@@ -159,8 +169,8 @@ impl PartSeen {
             !lately.exceeds(earlier) || lately.possible_evidence_against(earlier) < NO_PROOF_POSSIBLE
         };
         let has_sample = self.lately.total() >= SAMPLE && self.lately.answers() > 0;
-        let is_suspect = self.has_turned() || self.fails_often_without_precedent();
-        if has_sample && !is_suspect && self.comparisons(Counts::failures).all(is_as_before) {
+        let has_changed = self.has_turned() || self.fails_often_without_precedent();
+        if has_sample && !has_changed && self.comparisons(Counts::failures).all(is_as_before) {
             return false;
         }
         match demands {
@@ -168,6 +178,13 @@ impl PartSeen {
             Demands::Streak if self.streak < FULL_STREAK => true,
             _ => !self.has_lasting_streak(),
         }
+    }
+
+    /// Returns whether it fails more often than before the faults, which chance may explain.
+    pub(super) fn seems_worse(&self) -> bool {
+        let is_worse =
+            |counts| Sample::of_failed(counts).exceeds(Sample::of_failed(self.service_before_faults));
+        self.since_healing.failed >= MANY_FAILURES && is_worse(self.since_healing) && is_worse(self.lately)
     }
 
     /// Returns whether the record of a run should keep the counts.
@@ -224,7 +241,11 @@ impl PartSeen {
     /// Says why it is not shown to work.
     pub(crate) fn reason(&self) -> String {
         let unserved = |counts: Counts| number(counts.total() - counts.answers());
+        let began_early = self.standing() == Standing::NoBaseline
+            && self.before_faults.failed > self.at_first.failed
+            && self.has_declined_since(self.at_first);
         let (earlier, when) = match self.before_faults.answers() {
+            _ if began_early => (self.at_first, "at the start"),
             0 => (self.before_healing, "earlier"),
             _ => (self.before_faults, "before the faults"),
         };
@@ -246,6 +267,9 @@ impl PartSeen {
                 self.name(),
                 counted(self.since_healing.total(), "request")
             ),
+            Standing::NoBaseline if began_early => {
+                format!("{counts}. That began without a fault; lower --rate if `{error}` comes from the load")
+            }
             Standing::NoBaseline => {
                 format!("{counts}, which are too few to compare; raise --rate or --fault-interval")
             }
@@ -261,6 +285,19 @@ pub(crate) fn worst(parts: &[PartSeen]) -> Option<&PartSeen> {
     };
     let open = parts.iter().rev().filter(|part| part.standing() != Standing::Shown);
     open.max_by_key(|part| (part.standing(), quarters(part)))
+}
+
+/// Says which requests fail, in words that are the same in every run of a defect.
+pub(super) fn extent(parts: &[PartSeen]) -> &'static str {
+    let fails = |changes| {
+        let mut of_kind = parts.iter().filter(|part| part.changes == Some(changes));
+        of_kind.any(|it| Sample::of_failed(it.lately).exceeds(Sample::of_failed(it.service_before_faults)))
+    };
+    match (fails(true), fails(false)) {
+        (true, false) => CHANGES,
+        (false, true) => "reads",
+        _ => "some requests",
+    }
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use checkers::{EventType, History};
 use crate::judgement::service::answers::is_answered;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::{OperationsEvent, phase};
+use crate::record::recovery_wait::ClientsSeen;
 use crate::record::stored_plan::StoredPlan;
 
 /// An operation that is often refused can be so a few times in a row.
@@ -34,8 +35,17 @@ pub(crate) fn last_healing(log: &NemesisLog) -> u64 {
     healings.max().or(log.start_of(phase::RECOVERY)).unwrap_or(0)
 }
 
-/// Looks only at the user's own operations and nodes.
 pub(crate) fn all(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Vec<Unseen> {
+    let parts = ClientsSeen::of(log).and_then(|seen| seen.parts).unwrap_or_default();
+    let worse = parts.iter().find(|part| part.seems_worse());
+    let why = "more fail than before the faults, but too few were sent to rule out chance";
+    let mut all = Vec::from_iter(worse.map(|part| Unseen { name: part.name(), why }));
+    all.extend(unserved(history, log, plan));
+    all
+}
+
+/// Looks only at the user's own operations and nodes.
+fn unserved(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Vec<Unseen> {
     let own_nodes = plan.roles.first().filter(|role| role.is_own).map_or(&[][..], |role| &role.nodes);
     let is_custom = log.first::<OperationsEvent>().is_some_and(|event| event.custom);
     let Some(first_fault) = log.attempts.first().filter(|_| is_custom || own_nodes.len() > 1) else {

@@ -18,6 +18,9 @@ impl RecoveryWait {
             Sought::FirstStart(lack) => {
                 (Some(false), format!("no client could begin after the fault at the first start: {lack}"))
             }
+            Sought::Login(error) => {
+                (Some(false), format!("the old session works, but a new login fails: {error}"))
+            }
             Sought::Part(part) => (Some(false), part.reason()),
             Sought::Upgrade(upgrade) => (Some(false), upgrade.reason()),
             Sought::Element(Undelivered { has_backlog: true }) => {

@@ -15,6 +15,7 @@ const DOWN: Option<&str> = Some("HTTP 503");
 
 /// A request, with a number below 100 that is drawn for it.
 struct Turn {
+    ms: u64,
     is_after_fault: bool,
     address: usize,
     f: &'static str,
@@ -42,8 +43,13 @@ fn run(seed: u64, error: &dyn Fn(&Turn) -> Option<&'static str>) -> (Option<Part
         }
         let client = rng.random_range(0..4);
         let f = ["read", "read", "write", "write", "order"][rng.random_range(0..5)];
-        let turn =
-            Turn { is_after_fault: ms >= FAULT.end, address: client % 2, f, luck: rng.random_range(0..100) };
+        let turn = Turn {
+            ms,
+            is_after_fault: ms >= FAULT.end,
+            address: client % 2,
+            f,
+            luck: rng.random_range(0..100),
+        };
         let error = if FAULT.contains(&ms) { DOWN } else { error(&turn) };
         let event =
             |ms: u64, status| Event::new(ms * MS, Process::client(client as u64).unwrap(), status, f, 1);
@@ -93,6 +99,15 @@ fn steady_errors_and_rate_limits_pass() {
         assert_passes(|it| DOWN.filter(|_| it.luck < share));
     }
     assert_passes(|it| Some("429 Too Many Requests").filter(|_| it.is_after_fault && it.luck < 60));
+}
+
+#[test]
+fn failures_that_begin_before_the_fault_are_not_steady_errors() {
+    for seed in 0..10 {
+        let (part, _) = run(seed, &|it| DOWN.filter(|_| it.ms > 2_100 && it.luck < 50));
+        assert!(part.is_some_and(|part| part.standing() >= Standing::NoBaseline), "seed {seed}");
+    }
+    assert_passes(|it| DOWN.filter(|_| it.ms > 400 && it.luck < 50));
 }
 
 #[test]
@@ -158,4 +173,86 @@ fn frequent_failures_do_not_pass_for_lack_of_requests_before_the_faults() {
         ..PartSeen::default()
     };
     assert_eq!(part.standing(), Standing::NoBaseline);
+}
+
+#[test]
+fn a_part_that_comes_and_goes_must_outlast_its_earlier_streaks() {
+    let counts = |served, failed| Counts { served, failed, ..Counts::default() };
+    for (streak, standing) in [(100, Standing::Broken), (400, Standing::Shown)] {
+        let part = PartSeen {
+            before_faults: counts(500, 0),
+            since_healing: counts(400 + streak, 180),
+            lately: counts(streak, 90),
+            relapses: counts(400, 180),
+            streak_between_relapses: 200,
+            streak,
+            is_asked: true,
+            ..PartSeen::default()
+        };
+        assert_eq!(part.standing(), standing);
+    }
+}
+
+#[test]
+fn a_built_in_cas_that_never_matches_again_is_broken_also_after_a_pause() {
+    for (period, is_broken) in [(u64::MAX, true), (20, false)] {
+        let rules = ProgressRules::new(OperationsEvent::default());
+        let mut shares = Shares::new(rules, vec!["api-1".to_owned()], 1, 2_000 * MS);
+        nemesis(&mut shares, 0, "phase", json!({"phase": "load"}));
+        for step in 1..400 {
+            if step == 100 {
+                nemesis(&mut shares, step, "kill", json!({"id": 1, "action": "install"}));
+                nemesis(&mut shares, step, "kill", json!({"id": 1, "action": "heal"}));
+            }
+            let event = |status| Event::new(step * MS, Process::client(0).unwrap(), status, "cas", 1);
+            shares.note(&event(EventType::Invoke));
+            let extra = Some(ErrorCause::Contention.error("409").into_fields());
+            let matches = step % if step < 100 { 2 } else { period } == 0;
+            shares.note(&if matches {
+                event(EventType::Ok)
+            } else {
+                Event { extra, ..event(EventType::Fail) }
+            });
+        }
+        assert_eq!(shares.has_broken_part(400 * MS), is_broken);
+        // A run of a hunt sends nothing while it waits for the machine. That does not use an operation up.
+        nemesis(&mut shares, 30_000, "longer-wait", json!({}));
+        assert_eq!(shares.has_broken_part(30_001 * MS), is_broken);
+    }
+}
+
+#[test]
+fn a_relapse_after_an_earlier_fault_prolongs_the_wait_but_accuses_nobody() {
+    let served = |served| Counts { served, ..Counts::default() };
+    for (streak, is_awaited) in [(100, true), (160, false)] {
+        let part = PartSeen {
+            before_faults: served(200),
+            since_healing: served(streak),
+            lately: served(streak / 2),
+            streak_before_relapse: Some(100),
+            streak,
+            is_asked: true,
+            ..PartSeen::default()
+        };
+        assert_eq!((part.may_relapse(), part.standing()), (is_awaited, Standing::Shown));
+    }
+}
+
+#[test]
+fn an_address_without_a_read_before_the_faults_must_read_like_its_peer() {
+    let rules = ProgressRules::new(OperationsEvent::default());
+    let mut shares = Shares::new(rules, vec!["api-1".to_owned(), "api-2".to_owned()], 2, 2_000 * MS);
+    nemesis(&mut shares, 0, "phase", json!({"phase": "load"}));
+    for step in 1..100 {
+        if step == 40 {
+            nemesis(&mut shares, step, "kill", json!({"id": 1, "action": "install"}));
+            nemesis(&mut shares, step, "kill", json!({"id": 1, "action": "heal"}));
+        }
+        let is_read = step == 2 || step > 40 && step % 3 == 0;
+        let f = if is_read { "read" } else { "add" };
+        let event = |status| Event::new(step * MS, Process::client(step % 2).unwrap(), status, f, 1);
+        shares.note(&event(EventType::Invoke));
+        shares.note(&event(if is_read && step % 2 == 1 { EventType::Info } else { EventType::Ok }));
+    }
+    assert_eq!(worst(&shares.parts(&[], 100 * MS)).unwrap().name(), "reads at api-2");
 }

@@ -1,0 +1,57 @@
+//! Adds reads to a load that seldom sends one, until the reads at each address have shown whether they work.
+
+use checkers::Event;
+use workloads::{Capability, Context, Generator, Next, Op, Thread};
+
+use super::asking::Claims;
+
+/// A read returns the whole set, so this bounds the history, in ns.
+const INTERVAL: u64 = 100_000_000;
+
+pub(in crate::engine::run) struct WithRareReads<'a, G> {
+    load: G,
+    claims: &'a Claims<'a>,
+    /// `None` if the load reads often enough.
+    read: Option<Op>,
+    due: u64,
+    /// The load keeps every second operation.
+    is_turn_of_load: bool,
+}
+
+impl<'a, G> WithRareReads<'a, G> {
+    pub(in crate::engine::run) fn new(load: G, claims: &'a Claims<'a>) -> Self {
+        let plan = claims.plan;
+        let is_wanted =
+            plan.has_own_code() && plan.custom.is_none() && plan.workload.requires() == [Capability::Set];
+        let read = plan.workload.operations().into_iter().find(|it| is_wanted && it.read_only);
+        WithRareReads { load, claims, read: read.map(|it| it.example), due: 0, is_turn_of_load: false }
+    }
+
+    fn next_read(&mut self, ctx: &Context<'_>) -> Option<Next> {
+        let read = self.read.as_ref().filter(|_| !self.is_turn_of_load && ctx.time >= self.due)?;
+        let needs_read = |thread: &&Thread| match thread {
+            Thread::Client(client) => {
+                self.claims.recorder.shares(|it| it.lacks_reads_of(*client)) == Some(true)
+            }
+            Thread::Nemesis => false,
+        };
+        let thread = ctx.free.iter().find(needs_read)?;
+        self.due = ctx.time + INTERVAL;
+        self.is_turn_of_load = true;
+        Some(Next::Invoke(*thread, read.clone()))
+    }
+}
+
+impl<G: Generator> Generator for WithRareReads<'_, G> {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        self.next_read(ctx).unwrap_or_else(|| {
+            let next = self.load.next(ctx);
+            self.is_turn_of_load &= !matches!(next, Next::Invoke(..));
+            next
+        })
+    }
+
+    fn update(&mut self, thread: Thread, event: &Event) {
+        self.load.update(thread, event);
+    }
+}
