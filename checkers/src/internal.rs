@@ -20,6 +20,7 @@ pub mod scenarios {
     pub use crate::invariants::scenarios::{NAME, Scenarios};
 }
 
+pub use crate::checking::likely_cause::LikelyCause;
 pub use crate::compat::sentences::whereabouts;
 #[cfg(feature = "invariants")]
 pub use crate::invariants::bank::{GrowingBank, with_final_balances};

@@ -5,6 +5,7 @@ pub mod availability;
 pub mod checker;
 pub(crate) mod contradiction;
 pub mod initial;
+pub(crate) mod likely_cause;
 pub(crate) mod mismatch;
 pub mod model;
 pub mod stats;

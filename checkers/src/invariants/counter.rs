@@ -23,7 +23,7 @@ use crate::basics::hash::FastHash;
 use crate::basics::meter::BudgetMeter;
 use crate::checking::answers::Mismatch;
 use crate::checking::checker::{Budget, Checker};
-use crate::checking::initial::State;
+use crate::checking::initial::{COUNTER_HINT, State};
 use crate::checking::model::DecodeError;
 use crate::record::encoding::ValueRef;
 use crate::record::event::EventType;
@@ -216,11 +216,7 @@ impl CounterBounds {
                             _ => reads += 1,
                         }
                         // After a correct read, the initial value is not the likely cause.
-                        let hint = if reads == 1 {
-                            "; if the counter started at another value, say so with --initial"
-                        } else {
-                            ""
-                        };
+                        let hint = if reads == 1 { COUNTER_HINT } else { "" };
                         let (low, high) = range.unwrap_or((answer, answer));
                         range = Some((low.min(answer), high.max(answer)));
                         let calls: Vec<usize> = last_change.into_iter().chain([call]).collect();

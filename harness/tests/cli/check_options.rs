@@ -117,7 +117,7 @@ fn initial_state_hint_depends_on_model_and_flags() {
     let dir = TestDir::new();
     dir.file("h", &serial("read null 5"));
     assert_output(check(&dir, "h --model counter"), 1, "say so with --initial");
-    assert_output(check(&dir, "h --model register --initial 4"), 1, "correct the value of --initial");
+    assert_output(check(&dir, "h --model register --initial 4"), 1, "say so with --initial");
     dir.file("later", &serial("read null 0; read null 5"));
     assert!(!check(&dir, "later --model counter").with_code(1).stdout.contains("--initial"));
 }

@@ -50,6 +50,7 @@ pub use prepared::Prepared;
 
 /// A hint to append to messages about a value that no operation wrote.
 pub(crate) const HINT: &str = "; if it was there at the start, say so with --initial";
+pub(crate) const COUNTER_HINT: &str = "; if the counter started at another value, say so with --initial";
 
 /// The state of a system before the first event. The default is empty. [`State`] defines how each
 /// checker interprets a value.

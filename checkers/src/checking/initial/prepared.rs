@@ -194,11 +194,9 @@ impl<'a> Prepared<'a> {
         }
     }
 
-    /// Replaces references to setup events and the setup process, which the user cannot look up, and
-    /// adjusts the hint about `--initial`.
+    /// Replaces references to setup events and the setup process, which the user cannot look up.
     fn restore_text(&self, text: &str) -> String {
         let text = text
-            .replace("say so with --initial", "correct the value of --initial")
             .replace(&format!("events {0}-{0}", History::SETUP), "at the start")
             .replace(&format!("event {}", History::SETUP), "the start");
         let process = format!("process {}", self.process);

@@ -7,7 +7,7 @@ use checkers::encoding::View;
 use checkers::evidence::QuotedOperation;
 use checkers::history::OpStatus;
 use checkers::initial::State;
-use checkers::internal::not_yet_written;
+use checkers::internal::{LikelyCause, not_yet_written};
 use checkers::linearizability::never_written;
 use checkers::{CheckResult, Checker, Evidence, History, Value, ValueRef};
 use results::headline::{NOT_LINEARIZABLE, anomaly};
@@ -15,7 +15,6 @@ use results::headline::{NOT_LINEARIZABLE, anomaly};
 /// The anomaly names that checkers use for such a value.
 const UNWRITTEN: [&str; 6] =
     ["unwritten-value", "made-up", "garbage-read", "never-added", "never-written", "unexpected"];
-const INITIAL: &str = "if it was there at the start, say so with --initial";
 
 /// Adds the likely cause to the first piece of evidence, if that is about a value that was never written.
 pub(super) fn add_hint(result: &mut CheckResult, checker: &dyn Checker, history: &History) {
@@ -62,10 +61,8 @@ fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Op
         }
         _ => return None,
     };
-    let initial =
-        || (checker.state().is_some() && !sentence.contains("--initial")).then(|| INITIAL.to_owned());
-    let hint = other_type(history, call, key).or_else(initial)?;
-    *sentence = format!("{}; {hint}", sentence.trim_end_matches(INITIAL).trim_end_matches(['.', ';', ' ']));
+    let initial = checker.state().map(|_| LikelyCause::InitialValue);
+    other_type(history, call, key).map(LikelyCause::Other).or(initial)?.end(sentence);
     Some(())
 }
 
@@ -89,10 +86,7 @@ fn counter_hint(evidence: &mut Evidence, checker: &dyn Checker, history: &Histor
         let of = operation.invocation.value.as_pair().map(|(of, _)| of.to_value());
         operation.invocation.f == "read" && operation.status() == OpStatus::Ok && of == *key
     })?;
-    (first.call == call && !sentence.contains("--initial")).then(|| {
-        let stated = sentence.trim_end_matches('.');
-        *sentence = format!("{stated}; if the counter started at another value, say so with --initial");
-    })
+    (first.call == call).then(|| LikelyCause::InitialCount.end(sentence))
 }
 
 /// Returns a hint if the answer to `call` contains a number that was only written as a string, or the
