@@ -6,6 +6,9 @@ use crate::record::crash_cause::CrashCause;
 
 /// Node.js ends with this line after an uncaught exception.
 pub(super) const NODE_EXIT: &str = "Node.js v";
+/// Uvicorn says only that a worker has died, also if it has recycled itself. Python's report before that has the signal.
+pub(super) const UVICORN_EXIT: &str = "Child process [";
+pub(super) const PYTHON_SIGNAL: &str = "Fatal Python error: ";
 /// What precedes the signal in the logs of Gunicorn, uWSGI, Celery, nginx, PHP-FPM, Apache, PostgreSQL and Supervisor.
 pub(super) const REPORTS: [&str; 8] = [
     ") was sent SIG",
@@ -24,6 +27,19 @@ const FATAL: [[&str; 3]; 4] =
 /// Returns the name of the signal, without `SIG`.
 pub(crate) fn signal(line: &str) -> Option<&'static str> {
     let (_, rest) = REPORTS.iter().find_map(|report| line.split_once(report))?;
+    fatal_signal(rest)
+}
+
+pub(super) fn is_signal_of_python(line: &str) -> bool {
+    line.strip_prefix(PYTHON_SIGNAL).and_then(fatal_signal).is_some()
+}
+
+/// Returns whether the text after [`PYTHON_SIGNAL`] comes from `faulthandler`.
+pub(super) fn is_report_of_handler(rest: &str) -> bool {
+    rest.starts_with("Aborted") || fatal_signal(rest).is_some()
+}
+
+fn fatal_signal(rest: &str) -> Option<&'static str> {
     let word = rest.split(|c: char| !c.is_ascii_alphanumeric()).next()?;
     FATAL.iter().find(|names| names.contains(&word)).map(|names| names[0])
 }

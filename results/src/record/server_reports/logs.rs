@@ -131,8 +131,13 @@ pub(crate) fn find(log: impl Read, rules: &LogRules) -> Vec<LogError> {
 }
 
 pub(super) fn scan(mut log: impl Read, rules: &LogRules) -> LogErrors {
-    let mut scanner =
-        Scanner { rules, found: LogErrors::default(), since_heading: usize::MAX, is_uncaught: false };
+    let mut scanner = Scanner {
+        rules,
+        found: LogErrors::default(),
+        since_heading: usize::MAX,
+        is_uncaught: false,
+        python_signal: None,
+    };
     let mut buffer = Vec::new();
     loop {
         let wanted = BLOCK_BYTES + REPORT_BYTES - buffer.len();
@@ -157,6 +162,8 @@ struct Scanner<'a> {
     since_heading: usize,
     /// Whether the last report had such a heading.
     is_uncaught: bool,
+    /// The latest report of a fatal signal, until a supervisor says that it was a worker's.
+    python_signal: Option<String>,
 }
 
 fn has_any(line: &str, texts: &[String]) -> bool {
@@ -171,7 +178,7 @@ impl Scanner<'_> {
             .into_iter()
             .chain(ANYWHERE)
             .chain(child_crashes::REPORTS)
-            .chain([child_crashes::NODE_EXIT])
+            .chain([child_crashes::NODE_EXIT, child_crashes::PYTHON_SIGNAL, child_crashes::UVICORN_EXIT])
             .chain(self.rules.errors.iter().map(String::as_str));
         if !markers.any(|marker| memmem::find(buffer, marker.as_bytes()).is_some()) {
             self.since_heading = usize::MAX;
@@ -190,7 +197,12 @@ impl Scanner<'_> {
     }
 
     fn note_fatal(&mut self, lines: &[&str]) {
-        let Some(message) = child_crashes::mistake_of_node(lines) else { return };
+        let last = lines.last().copied().unwrap_or_default();
+        if child_crashes::is_signal_of_python(last) {
+            self.python_signal = Some(last.to_owned());
+        }
+        let of_python = self.python_signal.take_if(|_| last.contains(child_crashes::UVICORN_EXIT));
+        let Some(message) = of_python.or_else(|| child_crashes::mistake_of_node(lines)) else { return };
         let error = LogError::of_line(&shorten(&message, MAX_LINE_CHARS));
         let all = &mut self.found.fatal;
         let is_new = all.len() < MAX_ERRORS && all.iter().all(|known| known.fingerprint != error.fingerprint);
@@ -342,6 +354,11 @@ pub fn is_complaint(line: &str) -> bool {
 
 /// Returns the line that most likely says why a server has exited.
 pub(crate) fn last_complaint(tail: &str) -> Option<LogError> {
+    // Python reports its signal only in local runs, and a fingerprint must be the same in all.
+    let tail = tail
+        .rsplit_once(child_crashes::PYTHON_SIGNAL)
+        .filter(|(_, rest)| child_crashes::is_report_of_handler(rest))
+        .map_or(tail, |(before, _)| before);
     // An earlier complaint is more likely about a peer that a fault has stopped.
     tail.lines()
         .rev()

@@ -76,6 +76,8 @@ impl LocalNode {
             Err(reason) => return Ok(Answer::Cannot(format!("cannot start `{name}`: {reason}"))),
         };
         spec.env.splice(..0, targets::internal::assertion_variables(dir));
+        // Otherwise the segfault of a worker can leave no trace in the log.
+        spec.env.insert(0, ("PYTHONFAULTHANDLER".to_owned(), "1".to_owned()));
         if user == User::Switched {
             // The process may open the log by name.
             std::fs::File::options().create(true).append(true).open(&log)?;
