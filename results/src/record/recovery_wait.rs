@@ -90,6 +90,9 @@ pub struct ClientsSeen {
     pub down: ServersDown,
     /// The parts whose recovery was not plain to see. `None` if the run did not count them, as in a simulation.
     pub parts: Option<Vec<PartSeen>>,
+    /// A lower rate, at which every request was answered afterwards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub served_at_rate: Option<f64>,
     /// The calls of kept library objects that had not returned.
     pub open_calls: Vec<OpenCall>,
 }
@@ -139,7 +142,7 @@ pub struct OpenCall {
     pub span: (u64, u64),
 }
 
-/// The answers of a part. Without an `operation` or `changes`, it is the whole service.
+/// The answers of a part. Without an `operation`, an `address` or `changes`, it is the whole service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PartSeen {

@@ -35,7 +35,7 @@ pub use super::failure::ExecuteError;
 use super::final_reads::FinalPhase;
 use super::healed::Healed;
 use super::jobs::{self, JobReports};
-use super::load::Load;
+use super::load::{FurtherRequests, Load};
 use super::old_elements::OldElements;
 use super::pacing::{self, UnderFaults};
 use super::program::{self, RunClients};
@@ -530,8 +530,10 @@ impl Phases<'_> {
         let generator = Fitted::new(generator, self.shared, end);
         let mut generator = UnderFaults::new(generator, status, end, self.plan, parts, self.patience);
         let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
+        load.further = FurtherRequests::of(self.plan).filter(|_| parts::delivery(self.plan).is_none());
         let loaded =
             load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
+        load.further = None;
         if let Some(stopwatch) = stopwatch {
             runner::record(self.recorder, HarnessCpu::NAME, stopwatch.stop(), None, None);
         }

@@ -10,7 +10,8 @@ use results::internal::{
 };
 use results::nemesis::NemesisLog;
 use targets::clients::external::Programs;
-use workloads::Generator;
+use workloads::generator::per_second;
+use workloads::{Generator, GeneratorExt};
 
 use super::backlog::HeldBack;
 use super::failure::ExecuteError;
@@ -40,6 +41,12 @@ const PAST_THE_LIMIT: Duration = Duration::from_secs(1);
 
 /// Bounds the rounds of asking if the workload has no more operations.
 const MAX_ROUNDS: usize = 5;
+
+/// A part with too few requests is asked for up to so many further limits.
+const MAX_EXTENSIONS: usize = 3;
+/// The requests at a lower rate. A broken system fails in an early batch.
+const SLOW_BATCHES: [u64; 3] = [4, 10, 26];
+const MIN_SLOW_RATE: f64 = 2.0;
 
 /// A run whose faults are healed.
 pub(super) struct Healed<'a> {
@@ -243,6 +250,14 @@ impl Healed<'_> {
             self.run_for(more, load, &mut UntilSettled::new(&mut requests, claims, end), None).await?;
             now = self.recorder.now();
         }
+        for _ in 0..MAX_EXTENSIONS {
+            if self.recorder.shares(|shares| shares.lacks_requests(claims.exempt, now)) != Some(true) {
+                break;
+            }
+            let end = now.saturating_add(limit.as_nanos() as u64);
+            self.run_for(limit, load, &mut UntilSettled::new(&mut requests, claims, end), None).await?;
+            now = self.recorder.now();
+        }
         let parts = self.recorder.shares(|shares| shares.parts(claims.exempt, now));
         seen.parts = parts.map(|parts| parts.into_iter().filter(PartSeen::is_notable).collect());
         seen.open_calls = claims.open_calls();
@@ -252,7 +267,35 @@ impl Healed<'_> {
         let young =
             Vec::from_iter(forgotten_calls(&seen.open_calls, &faults).into_iter().filter(is_young).cloned());
         seen.open_calls.retain(|call| !young.contains(call));
+        seen.served_at_rate = self.ask_slowly(load, &mut requests, claims.exempt).await?;
         Ok(faults)
+    }
+
+    /// Our own load can use up the burst of a rate limit. Returns a lower rate, if nothing fails at it.
+    async fn ask_slowly(
+        &self,
+        load: &mut Load,
+        requests: &mut impl Generator,
+        exempt: &[String],
+    ) -> Result<Option<f64>, ExecuteError> {
+        let now = self.recorder.now();
+        let share = self.recorder.shares(|shares| shares.share_under_overload(exempt, now)).flatten();
+        let rate = (share.unwrap_or(0.0) * self.plan.rate / 2.0).floor();
+        if rate < MIN_SLOW_RATE {
+            return Ok(None);
+        }
+        let interval = per_second(rate);
+        let mut sent = 0;
+        for batch in SLOW_BATCHES {
+            tokio::time::sleep(interval).await;
+            let limit = interval * batch as u32 + self.plan.op_timeout;
+            self.run_for(limit, load, &mut (&mut *requests).limit(batch).delay(interval), None).await?;
+            sent += batch;
+            if self.recorder.shares(|shares| shares.streak(exempt, now)) < Some(sent) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(rate))
     }
 
     /// Returns whether the clients are served, but the system has refused every change since `began`.

@@ -4,12 +4,13 @@
 //! the generator sees events in history order.
 
 mod answers;
+mod further;
+mod worker;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use checkers::{Event, EventType, Name, Process};
 use machines::interrupt::Interrupt;
 use rand_chacha::ChaCha8Rng;
@@ -18,34 +19,19 @@ use targets::clients::backoff;
 use targets::clients::external::Programs;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
-use workloads::client::CRASH;
-use workloads::internal::{OpError, Outcome};
-use workloads::{Client, Context, Generator, Next, Op, Thread};
+use workloads::{Context, Generator, Next, Op, Thread};
 
 use crate::engine::patience::Patience;
 use crate::faults::runner::parts::Parts;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
+pub(super) use further::FurtherRequests;
+pub use worker::OpenClient;
+pub(super) use worker::Servers;
+use worker::{Call, Completion, Workers};
 
-/// The delay before a worker reports a failed connection. Without it, a dead node would get about
-/// 100,000 attempts per second.
-const PAUSE_AFTER_FAILED_OPEN: Duration = Duration::from_millis(50);
-/// The pause of a client grows by this with each refused connection in a row, up to [`MAX_REFUSALS`] times.
-const PAUSE_PER_REFUSAL: Duration = Duration::from_millis(25);
-const MAX_REFUSALS: u32 = 8;
 /// The extra time beyond the operation timeout to wait for outstanding operations.
 const DRAIN_SLACK: Duration = Duration::from_secs(2);
-
-/// A factory that opens one client for each process.
-#[async_trait]
-pub trait OpenClient: Send + Sync {
-    /// Opens a client for `process` whose home node has the index `home`.
-    ///
-    /// # Errors
-    /// Returns a message if the connection fails. The pending operation was never sent, so it is
-    /// recorded as `fail`.
-    async fn open(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String>;
-}
 
 /// The settings of the load loop.
 #[derive(Clone)]
@@ -79,7 +65,8 @@ pub struct Load {
     recorder: Arc<Recorder>,
     programs: Arc<Programs>,
     rng: ChaCha8Rng,
-    workers: Vec<mpsc::UnboundedSender<Call>>,
+    workers: Workers,
+    calls: Vec<mpsc::UnboundedSender<Call>>,
     completions: mpsc::UnboundedReceiver<Completion>,
     processes: Vec<Process>,
     homes: Vec<usize>,
@@ -94,32 +81,9 @@ pub struct Load {
     pub(super) parts: Option<Arc<Parts>>,
     /// Signals each operation that the system did not serve.
     pub(super) failures: Arc<Notify>,
+    pub(super) further: Option<FurtherRequests>,
     /// Counts how often all clients were replaced.
     generation: u32,
-}
-
-struct Call {
-    process: Process,
-    /// The index of the node that the thread's client belongs to.
-    home: usize,
-    generation: u32,
-    op: Op,
-    timeout: Duration,
-}
-
-struct Completion {
-    thread: u32,
-    event: Event,
-    pause: Option<Duration>,
-}
-
-/// Who else depends on the servers.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Servers {
-    /// They exist only for this run.
-    Own,
-    /// They have other users, so a client pauses when they refuse it.
-    Shared,
 }
 
 impl Load {
@@ -142,30 +106,18 @@ impl Load {
         rng: ChaCha8Rng,
     ) -> Self {
         let (done, completions) = mpsc::unbounded_channel();
-        let (mut workers, mut homes) = (Vec::new(), Vec::new());
-        let nodes: Arc<[Name]> = options.nodes.as_slice().into();
-        for thread in 0..options.concurrency {
-            let (calls, inbox) = mpsc::unbounded_channel();
-            let home = thread as usize % options.nodes.len().max(1);
-            let worker = Worker {
-                thread,
-                home,
-                nodes: Arc::clone(&nodes),
-                opener: Arc::clone(&opener),
-                recorder: Arc::clone(&recorder),
-                programs: Arc::clone(&programs),
-                client: None,
-                generation: 0,
-                refusals: 0,
-            };
-            let serve = worker.serve(inbox, done.clone());
-            match servers {
-                Servers::Own => tokio::task::spawn_local(serve),
-                Servers::Shared => tokio::task::spawn_local(backoff::limited(options.concurrency, serve)),
-            };
-            workers.push(calls);
-            homes.push(home);
-        }
+        let workers = Workers {
+            servers,
+            count: options.concurrency,
+            nodes: options.nodes.as_slice().into(),
+            opener,
+            recorder: Arc::clone(&recorder),
+            programs: Arc::clone(&programs),
+            done: done.downgrade(),
+        };
+        let calls = (0..options.concurrency).map(|thread| workers.spawn(thread)).collect();
+        let homes =
+            (0..options.concurrency as usize).map(|thread| thread % options.nodes.len().max(1)).collect();
         let threads: Vec<_> = (0..options.concurrency).map(Thread::Client).collect();
         Load {
             processes: (0..options.concurrency).filter_map(|t| Process::client(t.into())).collect(),
@@ -182,6 +134,8 @@ impl Load {
             programs,
             rng,
             workers,
+            calls,
+            further: None,
             homes,
             completions,
         }
@@ -209,6 +163,7 @@ impl Load {
             while self.paused.first().is_some_and(|(until, _)| *until <= now) {
                 self.free.extend(self.paused.pop_first().map(|(_, thread)| thread));
             }
+            self.free_waiting_thread(generator, now)?;
             // Dispatch as many operations as possible before yielding to the workers.
             let wake_at = match self.poll_generator(generator, now) {
                 Next::Invoke(thread, op) => {
@@ -221,16 +176,26 @@ impl Load {
                 Next::Done if self.outstanding == 0 => break,
                 Next::Done => {
                     self.programs.end_pauses();
+                    self.further = None;
                     None
                 }
                 Next::Pending(until) => until,
             };
             let resume_at = self.paused.first().map(|(until, _)| *until);
-            let until = [wake_at, resume_at, end].into_iter().flatten().min();
+            let further_at = self.further.as_ref().and_then(FurtherRequests::next).map(|(due, _)| due);
+            let until = [wake_at, resume_at, further_at, end].into_iter().flatten().min();
             self.wait_for_completions(generator, until, interrupt).await?;
         }
         self.programs.end_pauses();
         self.drain(generator).await
+    }
+
+    fn free_waiting_thread(&mut self, generator: &mut dyn Generator, now: u64) -> Result<(), LoadError> {
+        let Some((thread, event)) = self.further.as_mut().and_then(|it| it.take_due(now)) else {
+            return Ok(());
+        };
+        self.calls[thread as usize] = self.workers.spawn(thread);
+        self.go_on(generator, Completion { thread, event, pause: None })
     }
 
     fn poll_generator(&mut self, generator: &mut dyn Generator, now: u64) -> Next {
@@ -264,7 +229,7 @@ impl Load {
         generator.update(thread, &event);
         self.outstanding += 1;
         let home = self.homes[t as usize];
-        self.workers[t as usize]
+        self.calls[t as usize]
             .send(Call { process, home, generation: self.generation, op, timeout: self.options.op_timeout })
             .map_err(|_| LoadError::WorkerLost)
     }
@@ -300,8 +265,18 @@ impl Load {
     }
 
     fn complete(&mut self, generator: &mut dyn Generator, completion: Completion) -> Result<(), LoadError> {
-        let Completion { thread, event, pause } = completion;
         self.outstanding -= 1;
+        if completion.event.process == self.processes[completion.thread as usize] {
+            return self.go_on(generator, completion);
+        }
+        if let Some(further) = &mut self.further {
+            further.note_late_answer(&completion.event);
+        }
+        Ok(())
+    }
+
+    fn go_on(&mut self, generator: &mut dyn Generator, completion: Completion) -> Result<(), LoadError> {
+        let Completion { thread, event, pause } = completion;
         let id = Thread::Client(thread);
         self.note_work(thread, &event);
         if backoff::is_refusal(&event) {
@@ -319,7 +294,10 @@ impl Load {
         Ok(())
     }
 
-    fn note_work(&self, thread: u32, event: &Event) {
+    fn note_work(&mut self, thread: u32, event: &Event) {
+        if let Some(further) = &mut self.further {
+            further.note(thread, event);
+        }
         if let Some(parts) = &self.parts {
             parts.work().note(thread, event);
         }
@@ -371,110 +349,6 @@ impl Load {
             }
         }
         Ok(())
-    }
-}
-
-struct Worker {
-    thread: u32,
-    home: usize,
-    nodes: Arc<[Name]>,
-    opener: Arc<dyn OpenClient>,
-    recorder: Arc<Recorder>,
-    programs: Arc<Programs>,
-    client: Option<Box<dyn Client>>,
-    generation: u32,
-    /// The number of operations in a row whose connection was refused.
-    refusals: u32,
-}
-
-impl Worker {
-    async fn serve(
-        mut self,
-        mut calls: mpsc::UnboundedReceiver<Call>,
-        done: mpsc::UnboundedSender<Completion>,
-    ) {
-        while let Some(call) = calls.recv().await {
-            if call.home != self.home || call.generation != self.generation {
-                self.home = call.home;
-                self.generation = call.generation;
-                self.client = None;
-            }
-            let f = call.op.f.clone();
-            let began = serving::simulator::is_active().then(Instant::now);
-            let outcome = self.perform(&call).await;
-            let cause = outcome.cause(&call.op);
-            // Without a rate limit, operations that take no virtual time would stop the clock.
-            if began.is_some_and(|began| began.elapsed().is_zero()) {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-            let node = self
-                .client
-                .as_ref()
-                .and_then(|client| client.last_node().cloned())
-                .or_else(|| self.nodes.get(self.home).cloned())
-                .filter(|node| !node.as_str().is_empty());
-            let (event_type, value, error) = match outcome {
-                Outcome::Ok(value) => (EventType::Ok, value, None),
-                Outcome::Fail(error) => (EventType::Fail, call.op.value, Some(error)),
-                Outcome::Info(error) => (EventType::Info, call.op.value, Some(error)),
-            };
-            if event_type == EventType::Info {
-                // The next process needs a new connection, because this one may still deliver a late
-                // answer. A program whose library reconnects hands its client on to that process.
-                self.client = None;
-            }
-            let extra = cause.zip(error).map(|(cause, error)| OpError { cause, ..error }.into_fields());
-            let event = Event { time: 0, process: call.process, event_type, f, value, node, extra };
-            let event = self.recorder.record(event);
-            let pause = backoff::pause_after(&event).or(self.pause_for_dead_node(&event));
-            if done.send(Completion { thread: self.thread, event, pause }).is_err() {
-                return;
-            }
-        }
-    }
-
-    /// A dead node refuses at once, so its clients would take most operations of the load. In a simulation, a
-    /// pause would change the runs of stored seeds.
-    fn pause_for_dead_node(&mut self, completion: &Event) -> Option<Duration> {
-        let error = completion.extra.as_ref().and_then(|extra| extra.error.as_ref()?.as_str());
-        let is_refused = error.is_some_and(|error| {
-            let error = error.to_lowercase();
-            error.contains("connection refused") || error.contains("econnrefused")
-        });
-        self.refusals =
-            if is_refused && !serving::simulator::is_active() { self.refusals.saturating_add(1) } else { 0 };
-        (self.refusals > 1).then(|| PAUSE_PER_REFUSAL * self.refusals.min(MAX_REFUSALS))
-    }
-
-    async fn perform(&mut self, call: &Call) -> Outcome {
-        if call.op.f == *CRASH {
-            return Outcome::info("the workload crashed this client on purpose");
-        }
-        let deadline = Instant::now() + call.timeout;
-        let client = match &mut self.client {
-            Some(client) => client,
-            slot => {
-                let open = self.programs.scope(self.opener.open(self.home, call.process));
-                let problem = match tokio::time::timeout_at(deadline, open).await {
-                    Ok(Ok(client)) => {
-                        *slot = Some(client);
-                        None
-                    }
-                    Ok(Err(reason)) => Some(reason),
-                    Err(_) => Some("could not connect within the operation timeout".to_owned()),
-                };
-                match (problem, slot) {
-                    (None, Some(client)) => client,
-                    (problem, _) => {
-                        tokio::time::sleep(PAUSE_AFTER_FAILED_OPEN).await;
-                        return Outcome::fail(problem.unwrap_or_default());
-                    }
-                }
-            }
-        };
-        let pending = client.invoke_with_cause(&call.op);
-        let outcome = self.programs.within(call.process, deadline, call.timeout, pending).await;
-        outcome.unwrap_or_else(|| Outcome::Info(client.cause_of_timeout().error("timeout")))
     }
 }
 

@@ -52,7 +52,7 @@ pub(super) fn longer_wait(
 }
 
 /// Returns how the system delivers its work, if it is a service that does so after its answer.
-fn delivery(plan: &Plan) -> Option<Delivery> {
+pub(super) fn delivery(plan: &Plan) -> Option<Delivery> {
     let needs = plan.workload.requires();
     if needs.contains(&Capability::Jobs) {
         // The workers of the reference store are no processes.

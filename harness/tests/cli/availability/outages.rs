@@ -303,3 +303,13 @@ fn the_refusals_of_a_standby_are_no_outage_while_the_primary_only_gets_reads() {
     run(Answer::Idle).check().assert_kept();
     run(FAIL).check().assert_broken(ANOMALY);
 }
+
+#[test]
+fn a_standby_does_not_stretch_an_outage_over_the_refusals_around_it() {
+    let run = five_seconds().load(|it| match (it.is_read, it.client % 2, it.time) {
+        (false, 1, _) | (false, 0, 12_000..14_000) => FAIL,
+        (false, 0, 9_000..17_000) => Answer::Contention,
+        _ => OK,
+    });
+    run.check().assert_kept();
+}

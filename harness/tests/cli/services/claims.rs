@@ -150,3 +150,31 @@ fn an_assertion_is_excused_only_if_it_stops_failing() {
     let Some((_dir, ended)) = library("asserts-in-fault", "") else { return };
     assert_says(&ended.with_code(0), "does not count");
 }
+
+#[test]
+fn errors_that_end_at_a_lower_rate_are_no_accusation() {
+    let Some(dir) = project("db-1") else { return };
+    dir.file("target.toml", &TARGET.replace("count = 2", ""));
+    let ended = run(
+        &dir,
+        &format!("target.toml --opt flaw=rate-limit {LOAD} {SHORT_LIMIT}").replace("-r 100", "-r 30"),
+    );
+    assert_says(&ended.with_code(2), "That is a rate limit, or");
+}
+
+#[test]
+fn requests_that_hang_while_new_ones_are_served_are_no_long_outage() {
+    let Some(dir) = project("db-1") else { return };
+    dir.file("target.toml", &TARGET.replace("count = 2", ""));
+    let load = "--faults none -t 2s -r 100 -c 2 --min-operations 200 --op-timeout 30s --max-outage 8s";
+    let _ = run(&dir, &format!("target.toml --opt flaw=silent-connections {load}")).with_code(0);
+}
+
+#[test]
+fn a_worker_that_has_died_of_a_segfault_has_crashed_although_its_supervisor_names_no_signal() {
+    for (flaw, code) in [("worker", 2), ("recycles", 0), ("converter", 0)] {
+        let Some(dir) = project("db-1") else { return };
+        let load = "--faults none -t 500ms -r 100 -c 2 --min-operations 40 --op-timeout 30s";
+        let _ = run(&dir, &format!("target.toml --opt flaw={flaw} {load}")).with_code(code);
+    }
+}

@@ -2,6 +2,7 @@
 
 import itertools
 import socket
+import subprocess
 import sys
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -12,6 +13,7 @@ requests = itertools.count()
 reads = itertools.count()
 logins = itertools.count()
 has_lost_db = False
+allowed_at = 0
 
 
 def ask(command):
@@ -29,8 +31,21 @@ def ask(command):
     return [int(line) for line in lines if line.isdigit()]
 
 
+def is_over_rate():
+    """Lets ten requests a second through, in bursts of five."""
+    global allowed_at
+    if allowed_at > time.monotonic():
+        return True
+    allowed_at = max(allowed_at, time.monotonic() - 0.5) + 0.1
+    return False
+
+
 def refuses(is_change):
     number = next(requests)
+    if FLAW == "rate-limit":
+        return has_lost_db and is_over_rate()
+    if FLAW == "silent-connections" and number in (30, 31):
+        time.sleep(11)
     if FLAW == "steady-errors":
         return number % 10 == 9
     if FLAW == "standby":
@@ -39,6 +54,10 @@ def refuses(is_change):
     flaws["reads"] = not is_change and next(reads) % 4 > 0
     if FLAW == "child" and number == 5:
         print("[7] [ERROR] Worker (pid:9) was sent SIGSEGV!", flush=True)
+    if FLAW in ("worker", "converter") and number == 5:
+        subprocess.run([sys.executable, "-S", "-c", "import os; os.kill(os.getpid(), 11)"], check=False)
+    if FLAW in ("worker", "recycles") and number == 5:
+        print("INFO:     Child process [9] died", flush=True)
     return has_lost_db and flaws.get(FLAW, False)
 
 

@@ -31,7 +31,7 @@ pub(crate) mod unsent;
 pub(crate) mod wording;
 
 use std::borrow::Cow;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 
 use checkers::internal::cold;
@@ -111,6 +111,8 @@ pub(crate) struct Request<'h> {
     pub(crate) is_blocking: bool,
     /// Whether a standby refused it. It then counts only for that node.
     pub(crate) is_sent_elsewhere: bool,
+    /// Whether its client went on at a further connection.
+    pub(crate) is_left_behind: bool,
     /// Whether its latency includes a new connection, or the start of a client program.
     pub(crate) includes_start: bool,
 }
@@ -299,10 +301,16 @@ fn requests<'h>(
             is_timed: if is_served { !is_free } else { !includes_start },
             is_blocking,
             is_sent_elsewhere: false,
+            is_left_behind: false,
             includes_start,
         });
     }
     cold::sort_by_key(&mut all, |request| request.from);
+    let mut next_sent = BTreeMap::new();
+    for request in all.iter_mut().rev() {
+        request.is_left_behind =
+            next_sent.insert(request.client, request.from).is_some_and(|next| next < request.to);
+    }
     all
 }
 

@@ -169,7 +169,8 @@ impl<'a> ServiceRecord<'a> {
     }
 
     fn has_most_clients(&self, waits: &[Wait<'_>]) -> bool {
-        let clients: BTreeSet<u32> = waits.iter().map(|wait| wait.request.client).collect();
+        let blocking = waits.iter().filter(|wait| !wait.request.is_left_behind);
+        let clients: BTreeSet<u32> = blocking.map(|wait| wait.request.client).collect();
         2 * clients.len() > self.plan.concurrency.unwrap_or(0) as usize
     }
 

@@ -1,7 +1,7 @@
 //! Counts the answers of each part before the faults and since the last healing, while a run goes on.
 //!
-//! The parts are the whole service, each operation, and the reads, the changes and each operation at each address that
-//! clients are given. `rules/recovery/parts.rs` says what the counts show.
+//! The parts are the whole service, each operation, each address that clients are given, and its reads, changes and
+//! operations. `rules/recovery/parts.rs` says what the counts show.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 
@@ -81,8 +81,9 @@ pub struct Shares {
     rules: ProgressRules,
     /// Client `c` is given the address `c % addresses.len()`.
     addresses: Vec<String>,
-    /// For each client, when it sent its open request and whether that is a change.
-    open: Vec<Option<(u64, bool)>>,
+    /// For each process, when it sent its open request and whether that is a change.
+    open: BTreeMap<u32, (u64, bool)>,
+    clients: u32,
     /// The longest time for which an operation can wait, in ns.
     op_timeout: u64,
     cells: BTreeMap<(Name, Side), Cell>,
@@ -116,7 +117,8 @@ impl Shares {
         Shares {
             rules,
             addresses,
-            open: vec![None; clients.max(1) as usize],
+            open: BTreeMap::new(),
+            clients: clients.max(1),
             op_timeout,
             cells: BTreeMap::new(),
             classifier: Classifier::default(),
@@ -146,9 +148,7 @@ impl Shares {
                 && matches!(event.event_type, EventType::Invoke | EventType::Ok)
         };
         match event.process.number() {
-            Some(process) if self.is_counting || has_worked_in_setup() => {
-                self.note_operation(process as usize % self.open.len(), event)
-            }
+            Some(process) if self.is_counting || has_worked_in_setup() => self.note_operation(process, event),
             Some(_) => {}
             None => self.note_nemesis(event),
         }
@@ -214,7 +214,7 @@ impl Shares {
     fn begin_load(&mut self, time: u64) {
         self.healed_at = time;
         self.first_served_at = None;
-        self.open.fill(None);
+        self.open.clear();
         for cell in self.cells.values_mut() {
             *cell = Cell::served_once(time);
         }
@@ -256,7 +256,8 @@ impl Shares {
         }
     }
 
-    fn note_operation(&mut self, client: usize, event: &Event) {
+    fn note_operation(&mut self, process: u32, event: &Event) {
+        let client = (process % self.clients) as usize;
         let f = event.f.as_str();
         let previous = std::mem::replace(&mut self.last_operation_at, event.time);
         if event.is_invoke() {
@@ -264,10 +265,10 @@ impl Shares {
                 self.resumed_at = event.time;
             }
             self.rules.observe(f);
-            self.open[client] = Some((event.time, self.rules.is_attempt(f, || &event.value)));
+            self.open.insert(process, (event.time, self.rules.is_attempt(f, || &event.value)));
             return;
         }
-        let Some((from, is_change)) = self.open[client].take().filter(|_| f != "crash") else { return };
+        let Some((from, is_change)) = self.open.remove(&process).filter(|_| f != "crash") else { return };
         // Its timeout may only show that no other client came.
         if self.rules.is_blocking(f) && event.event_type != EventType::Ok && event.time - from >= DELAYED {
             return;
@@ -391,6 +392,11 @@ impl Shares {
         for name in self.cells.keys().map(|(f, _)| f).collect::<BTreeSet<_>>() {
             parts.push(PartSeen { operation: Some(name.to_string()), ..see(&|f, _| f == name) });
         }
+        for (index, name) in self.addresses.iter().enumerate().filter(|_| self.addresses.len() > 1) {
+            if sides.contains(&(index, false)) && sides.contains(&(index, true)) {
+                parts.push(PartSeen { address: Some(name.clone()), ..see(&|_, (other, _)| other == index) });
+            }
+        }
         for side @ (address, is_change) in sides.iter().copied() {
             let address = self.addresses.get(address).filter(|_| self.addresses.len() > 1).cloned();
             parts.push(PartSeen { address, changes: Some(is_change), ..see(&|_, other| other == side) });
@@ -482,7 +488,7 @@ impl Shares {
         let first = cells.iter().map(|cell| cell.first_sent).fold(last.from, u64::min);
         let usual = (last.from - first) / count.saturating_sub(1).max(1);
         // A request that hangs is counted only at its timeout.
-        let is_hanging = self.open.iter().flatten().any(|(sent, _)| now.saturating_sub(*sent) > usual);
+        let is_hanging = self.open.values().any(|(sent, _)| now.saturating_sub(*sent) > usual);
         let mut latest = cells.iter().flat_map(|cell| cell.recent.iter().rev().take(INTERVALS as usize));
         let hang = if is_hanging || latest.any(|answer| !answer.sighting.is_answer()) {
             2 * self.op_timeout

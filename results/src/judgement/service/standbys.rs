@@ -6,21 +6,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::answers::Class;
 use super::{DELAYED, Kind, Request, SECOND};
 
-/// A node is a standby while it refuses so many changes in a row.
+/// A node is a standby while so many of its changes in a row do not succeed.
 const MIN_REFUSALS: usize = 5;
 
-/// The requests at one node, each with when it was sent and whether it was served at once.
+/// When each request was sent, and whether it was answered at once.
+type Answers = Vec<(u64, bool)>;
+
 #[derive(Default)]
 struct Node<'h> {
-    all: Vec<(u64, bool)>,
-    changes: Vec<(u64, bool)>,
+    all: Answers,
+    changes: Answers,
+    /// The positions in `changes` of the successes. A refusal does not show that the node can change anything.
+    successes: Vec<usize>,
     operations: BTreeSet<&'h str>,
 }
 
 impl Node<'_> {
-    /// Returns whether it served the changes around this time, and was seen to be up.
+    /// Returns the changes from the last success before this time until the next.
+    fn between_successes(&self, time: u64) -> &[(u64, bool)] {
+        let (earlier, later) = self.successes.split_at(self.successes_before(time));
+        &self.changes
+            [earlier.last().map_or(0, |at| at + 1)..later.first().copied().unwrap_or(self.changes.len())]
+    }
+
+    fn successes_before(&self, time: u64) -> usize {
+        self.successes.partition_point(|at| self.changes[*at].0 < time)
+    }
+
+    /// Returns whether it answered the changes around this time, and was seen to be up.
     fn took_changes_at(&self, time: u64) -> bool {
-        let has_served_around = |requests: &[(u64, bool)], reach: u64| {
+        let has_served_around = |requests: &Answers, reach: u64| {
             let (earlier, later) = requests.split_at(requests.partition_point(|(sent, _)| *sent < time));
             let is_near_success =
                 |(sent, is_served): &(u64, bool)| *is_served && sent.abs_diff(time) <= reach;
@@ -35,26 +50,27 @@ pub(super) fn mark_refusals(requests: &mut [Request<'_>]) {
     let mut nodes = BTreeMap::<Option<&str>, Node<'_>>::new();
     for request in requests.iter() {
         let node = nodes.entry(request.node()).or_default();
-        let entry = (request.from, request.is_served() && request.latency() < DELAYED);
-        node.all.push(entry);
+        let is_answered = request.is_served() && request.latency() < DELAYED;
+        let is_change = request.kind == Some(Kind::Change);
+        node.all.push((request.from, is_answered));
         node.operations.insert(request.f.as_str());
-        // A refusal does not show that the node can change anything.
-        if request.class == Class::Refused {
-            node.changes.push((request.from, false));
-        } else if request.kind == Some(Kind::Change) {
-            node.changes.push(entry);
+        if is_change && is_answered {
+            node.successes.push(node.changes.len());
+        }
+        if is_change || request.class == Class::Refused {
+            node.changes.push((request.from, is_answered));
         }
     }
     for request in requests.iter_mut().filter(|it| it.kind == Some(Kind::Change) && !it.is_served()) {
-        let changes = &nodes[&request.node()].changes;
-        let (earlier, later) = changes.split_at(changes.partition_point(|(sent, _)| *sent < request.from));
-        let is_refused = |(_, is_served): &&(u64, bool)| !is_served;
-        let before = earlier.iter().rev().take(MIN_REFUSALS).take_while(is_refused).count();
-        let is_standby =
-            before + later.iter().take(MIN_REFUSALS).take_while(is_refused).count() >= MIN_REFUSALS;
-        let stands_in = |node: &Node<'_>| {
-            node.operations.contains(request.f.as_str()) && node.took_changes_at(request.from)
+        let refused @ [(first, _), .., (last, _)] = nodes[&request.node()].between_successes(request.from)
+        else {
+            continue;
         };
-        request.is_sent_elsewhere = is_standby && nodes.values().any(stands_in);
+        let stands_in = |node: &Node<'_>| {
+            node.operations.contains(request.f.as_str())
+                && node.successes_before(*last) > node.successes_before(*first)
+                && node.took_changes_at(request.from)
+        };
+        request.is_sent_elsewhere = refused.len() >= MIN_REFUSALS && nodes.values().any(stands_in);
     }
 }

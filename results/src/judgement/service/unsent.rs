@@ -118,10 +118,14 @@ fn freezes(
     let mut answers = Vec::from_iter(answered.map(|request| request.to));
     answers.sort_unstable();
     let mut waiting: Vec<usize> = Vec::new();
-    let mut freezes = Vec::new();
+    let mut freezes: Vec<Freeze> = Vec::new();
     for (index, request) in sent.iter().enumerate().filter(|(_, request)| is_theirs(request)) {
         waiting.retain(|other| sent[*other].to > request.from);
         waiting.push(index);
+        // A request on a further connection shows by itself how those after it would fare.
+        if let Some(last) = freezes.last_mut() {
+            last.to = last.to.min(request.from);
+        }
         if waiting.len() < clients {
             continue;
         }

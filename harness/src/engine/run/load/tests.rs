@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use async_trait::async_trait;
 use checkers::jsonl::{self, TruncatedTail};
 use checkers::{Budget, History, OpStatus};
 use rand::SeedableRng;
@@ -9,7 +10,7 @@ use workloads::generator::per_second;
 use workloads::memory_kv::MemoryKv;
 use workloads::{GeneratorExt, Workload, WorkloadOptions};
 
-use workloads::Outcome;
+use workloads::{Client, Outcome};
 
 use super::*;
 

@@ -19,6 +19,10 @@ const SAMPLE: u64 = 40;
 const PROOF_OF_SILENCE: f64 = 5.0;
 /// Below this, more requests after the faults cannot make up for too few before them.
 const NO_PROOF_POSSIBLE: f64 = 5.0;
+/// From this on, further requests are worth their time.
+const SUSPICION: f64 = 2.5;
+const OFTEN: f64 = 0.2;
+const MOSTLY: f64 = 0.5;
 /// Fewer failures of a part can be the tail of a recovery.
 const MIN_FAILURES: u64 = 3;
 /// So many failures, and a third of the requests, do not pass as steady errors that nobody saw before the faults.
@@ -70,6 +74,31 @@ impl Shares {
         reads.streak < STREAK_OF_SUSPECT || !reads.has_lasting_streak()
     }
 
+    /// Returns whether the verdict may depend on a part that has had too few requests, as one whose requests hang.
+    pub fn lacks_requests(&self, exempt: &[String], now: u64) -> bool {
+        let parts = self.parts(exempt, now);
+        let is_suspect = |part: &PartSeen| {
+            part.is_open(Demands::Answer)
+                && part.lately.total() < SAMPLE
+                && part.fails_unlike_service(OFTEN / 2.0, SUSPICION)
+        };
+        parts.iter().any(is_suspect) && parts.iter().all(|part| part.standing() != Standing::Broken)
+    }
+
+    /// Returns the share of successes if the failures are spread as evenly as those of a rate limit.
+    pub fn share_under_overload(&self, exempt: &[String], now: u64) -> Option<f64> {
+        let whole = self.parts(exempt, now).into_iter().next()?;
+        let failed = Sample::of_failed(whole.lately).share();
+        let is_even = whole.streak.max(whole.streak_between_relapses) < FULL_STREAK;
+        (whole.standing() == Standing::Broken && is_even && (OFTEN..1.0).contains(&failed))
+            .then_some(1.0 - failed)
+    }
+
+    /// Returns the number of answers since the last failure of any part.
+    pub fn streak(&self, exempt: &[String], now: u64) -> u64 {
+        self.parts(exempt, now).first().map_or(0, |whole| whole.streak)
+    }
+
     /// Returns whether a part would count as broken if the wait ended now.
     pub fn has_broken_part(&self, now: u64) -> bool {
         self.parts(&[], now).iter().any(|part| part.standing() == Standing::Broken)
@@ -89,21 +118,24 @@ impl PartSeen {
         self.before_faults.answers() > 0 || self.before_healing.answers() > 0
     }
 
-    /// Returns whether it never failed before the faults, and mostly does now. A rare part, or one whose requests hang,
+    /// Returns whether it never failed before the faults, and often does now. A rare part, or one whose requests hang,
     /// has too few of its own to compare, so the whole service says how usual a failure was.
     fn has_turned(&self) -> bool {
-        self.before_faults.failed == 0 && self.mostly_fails_unlike_service()
+        // One operation may often fail by its nature, and have had a lucky start.
+        let has_address_turned = self.operation.is_none() && self.fails_unlike_service(OFTEN, PROOF_OF_SHARE);
+        self.before_faults.failed == 0
+            && (has_address_turned || self.fails_unlike_service(MOSTLY, PROOF_OF_SILENCE))
     }
 
-    fn mostly_fails_unlike_service(&self) -> bool {
+    fn fails_unlike_service(&self, share: f64, proof: f64) -> bool {
         let since = Sample::of_failed(self.since_healing);
         let usual = Sample::of_failed(self.service_before_faults);
         self.before_faults.answers() > 0
             && since.exceeds(Sample::of_failed(self.before_faults))
             && self.since_healing.failed >= MIN_FAILURES
-            && since.share().min(Sample::of_failed(self.lately).share()) >= 0.5
+            && since.share().min(Sample::of_failed(self.lately).share()) >= share
             && since.exceeds(usual)
-            && since.evidence_against(usual) >= PROOF_OF_SILENCE
+            && since.evidence_against(usual) >= proof
     }
 
     /// Frequent failures pass as steady errors only if the run saw them from its start.
@@ -113,14 +145,14 @@ impl PartSeen {
         let is_new = is_often(self.lately) && is_often(self.since_healing)
             || self.has_declined_since(self.before_faults);
         let has_grown = is_often(self.lately) && self.has_declined_since(self.at_first)
-            || self.mostly_fails_unlike_service();
+            || self.fails_unlike_service(MOSTLY, PROOF_OF_SILENCE);
         self.since_healing.failed >= MANY_FAILURES && (was_flawless && is_new || has_grown)
     }
 
     fn has_declined_since(&self, earlier: Counts) -> bool {
         let first = Sample::of_failed(earlier);
         // One of the many narrower parts may have had a lucky start.
-        let is_whole = self.operation.is_none() && self.changes.is_none();
+        let is_whole = self.operation.is_none() && self.changes.is_none() && self.address.is_none();
         let needed = if is_whole { NO_PROOF_POSSIBLE } else { PROOF_OF_SHARE };
         let lately = Sample::of_failed(self.lately);
         lately.share() >= DECLINE * first.share()

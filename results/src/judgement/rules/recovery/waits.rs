@@ -58,7 +58,7 @@ impl ClientsSeen {
     /// Returns whether the run would be judged as not recovered, unless a longer wait changes what it sees.
     pub fn has_broken_part(&self, log: &NemesisLog) -> bool {
         let is_broken = self.parts.iter().flatten().any(|part| part.standing() == Standing::Broken);
-        is_broken || !calls::forgotten(&self.open_calls, log).is_empty()
+        is_broken && self.served_at_rate.is_none() || !calls::forgotten(&self.open_calls, log).is_empty()
     }
 
     fn conclusion(&self, waited: Option<f64>, log: &NemesisLog) -> Recovery {
@@ -92,7 +92,10 @@ impl ClientsSeen {
         let is_broken = part.is_some_and(|part| part.standing() == Standing::Broken);
         // The data of a damaged server may be missing for good.
         if is_broken && self.down.damaged.is_empty() {
-            return Some((Some(false), part?.reason()));
+            let reason = part?.reason();
+            let Some(rate) = self.served_at_rate else { return Some((Some(false), reason)) };
+            let doubt = "That is a rate limit, or capacity that a fault has cost; run it with `--faults none` to see which";
+            return Some((None, format!("{reason}, but none at --rate {rate}. {doubt}")));
         }
         match calls::reason(&self.open_calls, log) {
             Some(reason) => Some((Some(false), reason)),

@@ -256,3 +256,25 @@ fn an_address_without_a_read_before_the_faults_must_read_like_its_peer() {
     }
     assert_eq!(worst(&shares.parts(&[], 100 * MS)).unwrap().name(), "reads at api-2");
 }
+
+#[test]
+fn an_address_whose_requests_hang_is_asked_until_it_has_had_enough() {
+    let rules = ProgressRules::new(OperationsEvent::default());
+    let mut shares = Shares::new(rules, vec!["api-1".to_owned(), "api-2".to_owned()], 2, 2_000 * MS);
+    nemesis(&mut shares, 0, "phase", json!({"phase": "load"}));
+    for step in 1..=800 {
+        if step == 32 {
+            nemesis(&mut shares, step, "kill", json!({"id": 1, "action": "install"}));
+            nemesis(&mut shares, step, "kill", json!({"id": 1, "action": "heal"}));
+        }
+        let client = u64::from(step % if step < 32 { 3 } else { 11 } > 0);
+        let f = if step % 2 == 0 { "read" } else { "write" };
+        let event = |status| Event::new(step * MS, Process::client(client).unwrap(), status, f, 1);
+        shares.note(&event(EventType::Invoke));
+        shares.note(&event(if step % 33 == 0 { EventType::Info } else { EventType::Ok }));
+        if step == 160 {
+            assert!(shares.lacks_requests(&[], step * MS));
+        }
+    }
+    assert!(shares.has_broken_part(800 * MS) && !shares.lacks_requests(&[], 800 * MS));
+}
