@@ -73,6 +73,12 @@ if [ "${1:-}" = --databases ]; then
     want patroni patroni
     /usr/bin/python3 -c 'import etcd' 2>/dev/null || missing+=(python3-etcd)
 fi
+# Only ci/truth/operators needs these.
+if [ "${1:-}" = --operators ]; then
+    want haproxy haproxy
+    want nutcracker nutcracker
+    /usr/bin/python3 -c 'import etcd3' 2>/dev/null || missing+=(python3-etcd3)
+fi
 # Only ci/engines/run needs these.
 if [ "${1:-}" = --engines ]; then
     want containerd containerd

@@ -4,7 +4,7 @@ from collections import Counter
 
 from accuracy import OUTAGE, P99
 from case import WAYS
-from oracle.harm import DOUBTS
+from oracle.harm import DOUBTS, Truth
 from trial import GRADES, RIGHT, Trial
 
 
@@ -24,20 +24,27 @@ def print_trial(trial: Trial, again: str) -> None:
     print(*lines, sep="\n", flush=True)
 
 
-def print_totals(trials: list[Trial]) -> None:
-    rows = {way: [trial for trial in trials if trial.case.way == way] for way in WAYS} | {"all": trials}
+def print_grades(rows: dict[str, list[str]]) -> None:
     print(f"\n{'':10}  cases", *GRADES, sep="  ")
     for name, row in rows.items():
-        grades = Counter(trial.grade for trial in row)
         if row:
-            print(f"{name:10}  {len(row):5}", *(f"{grades[grade]:{len(grade)}}" for grade in GRADES), sep="  ")
-    harmless = sum(not trial.truth.harms for trial in trials)
-    harmed = sum(trial.truth.is_harmed for trial in trials)
-    doubts = Counter(trial.truth.doubt for trial in trials)
+            print(f"{name:10}  {len(row):5}", *(f"{row.count(grade):{len(grade)}}" for grade in GRADES), sep="  ")
+
+
+def print_harms(truths: list[Truth]) -> None:
+    harmless = sum(not truth.harms for truth in truths)
+    harmed = sum(truth.is_harmed for truth in truths)
+    doubts = Counter(truth.doubt for truth in truths)
     reasons = ", ".join(f"{doubts[doubt]} {doubt}" for doubt in DOUBTS)
-    in_doubt = len(trials) - harmless - harmed
+    in_doubt = len(truths) - harmless - harmed
     print(f"\nBy their logs, {harmless} runs had no harm, and {harmed} had harm.")
     print(f"{in_doubt} allow both answers: {reasons}.")
+
+
+def print_totals(trials: list[Trial]) -> None:
+    rows = {way: [trial.grade for trial in trials if trial.case.way == way] for way in WAYS}
+    print_grades(rows | {"all": [trial.grade for trial in trials]})
+    print_harms([trial.truth for trial in trials])
     for name in (OUTAGE, P99):
         agreements = [figure.agrees for trial in trials for figure in trial.figures if figure.name == name]
         print(f"The {name} agrees with the independent client's in {sum(agreements)} of {len(agreements)} runs.")
