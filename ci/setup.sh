@@ -73,7 +73,7 @@ if [ "${1:-}" = --databases ]; then
     want patroni patroni
     /usr/bin/python3 -c 'import etcd' 2>/dev/null || missing+=(python3-etcd)
 fi
-# Only ci/truth/operators needs these.
+# Only ci/truth/operators and the operator's guide need these.
 if [ "${1:-}" = --operators ]; then
     want haproxy haproxy
     want nutcracker nutcracker

@@ -69,6 +69,8 @@ struct Shared {
     state: Mutex<State>,
     wake: Condvar,
     counts: Counts,
+    /// Those of `counts.fail` that the system has answered by its rules.
+    declined: AtomicU64,
 }
 
 #[derive(Default)]
@@ -110,6 +112,7 @@ impl Recorder {
             state: Mutex::default(),
             wake: Condvar::new(),
             counts: Counts::default(),
+            declined: AtomicU64::default(),
         });
         let writer = std::thread::Builder::new()
             .name("recorder".to_owned())
@@ -129,7 +132,13 @@ impl Recorder {
     /// Creates a recorder without a file, for one of the many runs of a search.
     pub(crate) fn in_memory() -> Self {
         let state = Mutex::new(State { kept: Some(Vec::new()), ..State::default() });
-        let shared = Shared { path: PathBuf::new(), state, wake: Condvar::new(), counts: Counts::default() };
+        let shared = Shared {
+            path: PathBuf::new(),
+            state,
+            wake: Condvar::new(),
+            counts: Counts::default(),
+            declined: AtomicU64::default(),
+        };
         Recorder {
             shared: Arc::new(shared),
             began: Instant::now(),
@@ -214,7 +223,12 @@ impl Recorder {
             match event.event_type {
                 EventType::Invoke => &counts.invoked,
                 EventType::Ok => &counts.ok,
-                EventType::Fail => &counts.fail,
+                EventType::Fail => {
+                    let is_declined = workloads::internal::is_contention(&event)
+                        || model::answer::is_mismatch_of_own_store(event.extra.as_deref());
+                    self.shared.declined.fetch_add(is_declined.into(), Relaxed);
+                    &counts.fail
+                }
                 EventType::Info => &counts.info,
             }
             .fetch_add(1, Relaxed);
@@ -267,6 +281,10 @@ impl Recorder {
     /// Returns the counts of the client events recorded so far.
     pub fn counts(&self) -> &Counts {
         &self.shared.counts
+    }
+
+    pub(crate) fn declined(&self) -> u64 {
+        self.shared.declined.load(Relaxed)
     }
 
     pub(crate) fn snapshot(&self) -> Snapshot {
@@ -386,6 +404,7 @@ mod tests {
             state: Mutex::default(),
             wake: Condvar::new(),
             counts: Counts::default(),
+            declined: AtomicU64::default(),
         });
         let writer = std::thread::spawn({
             let shared = Arc::clone(&shared);

@@ -17,6 +17,7 @@ import {filesSection} from "./sections/files.js";
 import {navigationBar} from "./sections/navigation.js";
 import {rerunSection} from "./sections/rerun.js";
 import {storySection} from "./sections/story.js";
+import {stripsSection} from "./sections/strips.js";
 import {damageSection, topSection, warningsSection} from "./sections/top.js";
 import {timelineSection} from "./timeline/timeline.js";
 import {viewOf} from "./view.js";
@@ -28,7 +29,7 @@ async function main() {
   const sections = [
     topSection(data),
     storySection(data),
-    pictureSection(data),
+    ...data.explanation.anomaly === "long-outage" ? [stripsSection(data), pictureSection(data)] : [pictureSection(data), stripsSection(data)],
     diagram && hasCause ? diagram.section : null,
     violationsSection(data),
     warningsSection(data),

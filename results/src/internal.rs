@@ -29,6 +29,7 @@ pub use crate::judgement::rules::lost_node::before_loss;
 pub use crate::judgement::rules::progress::locks::lease;
 pub use crate::judgement::rules::recovery::calls::forgotten as forgotten_calls;
 pub use crate::judgement::rules::recovery::parts::Demands;
+pub use crate::judgement::rules::recovery::recorded as recorded_recovery;
 pub use crate::judgement::rules::room::Damage;
 pub use crate::judgement::rules::unfinished::unless_temporary;
 pub use crate::judgement::rules::user_tests::failed_tests;
@@ -72,6 +73,7 @@ pub use crate::record::store::time::stamp;
 pub use crate::record::stored_plan::{
     ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, StoredRole, TimeoutScope,
 };
+pub use crate::record::topology::{ConnectionsEvent, ShardsEvent};
 pub use crate::record::user_tests::{NO_WORKLOAD, TestEvent, TestFailure};
 pub use crate::text::colors::without_colors;
 pub use crate::text::stable::stable;

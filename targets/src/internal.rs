@@ -8,6 +8,8 @@ pub use crate::built_in::{built_in_target, built_in_targets, is_routed};
 pub use crate::client_program::broken_rule::BrokenRule;
 pub use crate::client_program::entrance::{Entrance, EntranceError};
 pub use crate::client_program::kept::WITNESS;
+pub use crate::clients::key_group::in_key_group;
+pub use crate::existing_servers::discovery::options::all as endpoint_options;
 pub use crate::existing_servers::footprint::gauge::{Evictions, Gauge, NoReading, Reading, StoreState};
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
 pub use crate::types::masking::{secret_in, secret_in_setting, spellings};

@@ -55,10 +55,6 @@ impl Adapted {
         self.adapter.understands(history)?;
         let Some(mut edit) = self.adapter.editor(history) else { return Ok(None) };
         let refuse = |problem: String| DecodeError { position: 0, problem };
-        // An initial state adds events, and a copy would lose the original positions.
-        if history.len().checked_sub(1).is_some_and(|last| history.origin(last) != last) {
-            return Err(refuse("this workload starts from an empty system; remove --initial".to_owned()));
-        }
         // Another tool's history may follow only the lenient rules.
         let mut edited = HistoryBuilder::new(Rules::LENIENT);
         for (position, event) in history.events().enumerate() {
@@ -68,7 +64,8 @@ impl Adapted {
             }
             edited.push_event(&event).map_err(|error| refuse(error.to_string()))?;
         }
-        Ok(Some(edited.finish().copied_from(history)))
+        let has_initial = || refuse("this workload starts from an empty system; remove --initial".to_owned());
+        edited.finish().in_place_of(history).map(Some).ok_or_else(has_initial)
     }
 }
 

@@ -47,12 +47,19 @@ const MAX_REPORTED: usize = 16;
 pub struct PerKeyChecker {
     name: String,
     inner: Box<dyn Checker>,
+    is_of_copies: bool,
 }
 
 impl PerKeyChecker {
     /// Creates a checker that runs `inner` on each key.
     pub fn new(inner: Box<dyn Checker>) -> Self {
-        PerKeyChecker { name: format!("per-key-{}", inner.name()), inner }
+        PerKeyChecker { name: format!("per-key-{}", inner.name()), inner, is_of_copies: false }
+    }
+
+    /// For a run in which each key has a whole workload. It keeps the name of `inner`, which also sees the faults.
+    #[doc(hidden)]
+    pub fn of_copies(inner: Box<dyn Checker>) -> Self {
+        PerKeyChecker { name: inner.name().to_owned(), inner, is_of_copies: true }
     }
 }
 
@@ -65,7 +72,11 @@ struct Split<'h> {
     starts: Vec<usize>,
 }
 
-fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Undecided> {
+fn split<'h>(
+    history: &'h History,
+    budget: &Budget<'_>,
+    has_all_faults: bool,
+) -> Result<Split<'h>, Undecided> {
     let mut meter = BudgetMeter::for_scan(budget);
     let mut keys = Numbering::of(history);
     let mut owners: Vec<(u32, u32)> = Vec::new();
@@ -100,7 +111,11 @@ fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Und
     for position in Marks::of(history).iter().flat_map(Marks::positions) {
         owners.extend((0..keys.len() as u32).map(|number| (position as u32, number)));
     }
+    for (position, _) in history.nemesis().filter(|_| has_all_faults) {
+        owners.extend((0..keys.len() as u32).map(|number| (position as u32, number)));
+    }
     owners.sort_unstable();
+    owners.dedup();
     let mut starts = vec![0; keys.len() + 1];
     for (_, number) in &owners {
         starts[*number as usize + 1] += 1;
@@ -202,7 +217,7 @@ impl Checker for PerKeyChecker {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         let whole = Budget::default();
-        let parts = match split(history, &whole) {
+        let parts = match split(history, &whole, self.is_of_copies) {
             Ok(parts) => parts,
             Err(Undecided::Shape(error)) => return Err(error),
             Err(Undecided::Stopped(_)) => return Ok(()),
@@ -226,7 +241,7 @@ impl Checker for PerKeyChecker {
 
 impl PerKeyChecker {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
-        let split = split(history, budget)?;
+        let split = split(history, budget, self.is_of_copies)?;
         let count = split.keys.len();
         let mut evidence = Vec::new();
         let mut listed: [Vec<Value>; 2] = [Vec::new(), Vec::new()];

@@ -6,6 +6,7 @@ pub(crate) mod assertions;
 mod explanation;
 mod hints;
 mod input;
+pub(crate) mod key_groups;
 mod runner;
 pub(crate) mod server_output;
 
@@ -66,6 +67,7 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     // A new binding, because `before_loss` does not live as long as the caller's history.
     let mut input = input;
     input.history = before_loss.as_ref().unwrap_or(history);
+    input.checkers = key_groups::for_each_group(input.checkers, &log);
     let (checked, counterexample) = runner::run_checkers(&mut input, options, is_finished);
     let record = Record {
         history,

@@ -122,6 +122,10 @@ pub(crate) struct Plan {
     pub(crate) initial: Initial,
     /// The addresses of the nodes, if they are existing servers.
     pub(crate) endpoints: Vec<String>,
+    /// Those of them through which all clients go.
+    pub(crate) fronts: Vec<String>,
+    /// Says how the clients use the given addresses.
+    pub(crate) reading: Option<String>,
     /// What the first contact with existing servers found.
     pub(crate) warnings: Vec<String>,
     /// The time limit for a client's connection.
@@ -362,6 +366,8 @@ impl Plan {
             initial,
             client,
             endpoints: contact.addresses,
+            fronts: contact.fronts,
+            reading: contact.reading,
             warnings: warnings.into_iter().chain(host_name_warning).chain(retry_warning).collect(),
             connect_timeout,
             keeping: Keeping::new(args.fresh),

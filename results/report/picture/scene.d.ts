@@ -4,6 +4,7 @@ export interface SceneOperation {
   call: number;
   process: number;
   node: string | null;
+  granted_by: string | null;
   f: string;
   text: string;
   status: "ok" | "fail" | "info";

@@ -57,8 +57,10 @@ function operationMark(data, op, precision) {
 function holdMark(data, hold, object) {
   const from = sceneSeconds(data, hold.from), to = sceneSeconds(data, hold.to);
   const holds = `holds ${object}${hold.shared ? " for reading" : ""}`, until = `${HOLD_ENDS[hold.end]} ${clockText(data, to)}`;
+  const servers = hold.grant.granted_by;
+  const withServers = servers ? [`${holds} ${until}, granted by ${servers}`, `granted by ${servers}`] : [];
   return {
-    kind: "hold", from, to, labels: [`${holds} ${until}`, `holds ${until}`, `holds until ${clockText(data, to)}`], hash: hashOf({from, to}),
+    kind: "hold", from, to, labels: [...withServers, `${holds} ${until}`, `holds ${until}`, `holds until ${clockText(data, to)}`], hash: hashOf({from, to}),
     detail: `Client ${clientOf(data, hold.grant.process)} ${holds} from ${clockText(data, from)} ${until}.`,
   };
 }

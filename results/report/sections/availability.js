@@ -18,7 +18,8 @@ function totals({stats, clock, overview}) {
   const tile = (/** @type {unknown} */ value, /** @type {string} */ label, title = "") => el("div", {title: title || null}, el("b", {}, value), el("span", {}, label));
   return el("div", {class: "tiles"},
     tile(count(all.count), "operations"),
-    OUTCOMES.map(name => tile(percent(all[name].count, all.count), OUTCOME_LABELS[name], `"${name}" in the history`)),
+    OUTCOMES.map(name => tile(percent(all[name].count - (name === "fail" ? overview.refused : 0), all.count), OUTCOME_LABELS[name], `"${name}" in the history`)),
+    overview.refused > 0 && tile(percent(overview.refused, all.count), "declined", "A correct answer that changes nothing, such as a cas that does not match"),
     clock.timed && stats.duration_ms >= 1000 && [
       tile(count(Number(overview.success_rate.toPrecision(3))), "successes per second", overview.is_run ? "During the load" : ""),
       served && tile(percent(served.share, 1), `of ${served.interval_ms === 1000 ? "seconds" : milliseconds(served.interval_ms) + " intervals"} had at least one success`),

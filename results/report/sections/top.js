@@ -77,6 +77,13 @@ function observed(data) {
 }
 
 /** @param {Run} data */
+function claims(data) {
+  /** @type {string[]} */
+  const lines = data.overview.claims;
+  return lines.length > 0 && el("div", {class: "claims"}, lines.map(line => el("span", {}, line)));
+}
+
+/** @param {Run} data */
 function limits(data) {
   /** @type {import("../incidents.js").Measurement[]} */
   const all = data.overview.limits;
@@ -121,6 +128,7 @@ export function topSection(data) {
   const found = data.explanation;
   const notes = [data.expected_failure && "The suite expects this case to fail in this way.", ...found.notes].filter(Boolean);
   const rows = Object.entries({
+    "Claims": claims(data),
     "Test": data.overview.promise,
     "Options": options(data),
     "Moment": moment(data),
@@ -129,6 +137,7 @@ export function topSection(data) {
     "Fault": found.fault_sentence,
     "Observed": observed(data),
     "Limits": limits(data),
+    "Data on": data.overview.shards,
     "Extent": found.extent,
     "Note": notes.length && notes.map(note => el("div", {}, withCode(note || ""))),
     "Next step": withCode(found.next_step),

@@ -197,7 +197,9 @@ function drawOperations(frame) {
   const inks = Int32Array.from(OUTCOMES, name => pixelOf("--" + name));
   const wide = shownRows.map((row, index) => rasterize(row, frame.axis, view.to, pixels.subarray(index * STRIPES * width), width, inks));
   /** @type {Label} */
-  const label = wide.flat().length > MAX_LABELS ? op => op.node ?? op.f : timelineLabel;
+  const text = wide.flat().length > MAX_LABELS ? op => op.node ?? op.f : timelineLabel;
+  /** A bar has no room for an address, and its row has the name. @type {Label} */
+  const label = op => text({...op, node: frame.timeline.nodeNames.get(op.node ?? "") ?? op.node});
   wide.forEach((bars, index) => bars.forEach(n => drawBar(frame, n, rowsTop + index * rowHeight, label)));
   bitmap.putImageData(image, 0, 0);
   context.imageSmoothingEnabled = false;

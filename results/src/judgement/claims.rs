@@ -1,11 +1,15 @@
 //! The result of a run as a short list of claims, each with its evidence. Exit code 0 needs every claim shown.
 
-use checkers::{History, Verdict};
+use std::collections::BTreeSet;
+
+use checkers::{EventType, History, Verdict};
+use model::key_group::{self, Layout};
 use serde::Serialize;
 
 use super::failure::Failure;
 use super::rules::recovery::unseen::{self, Unseen};
 use super::rules::{crashes, final_reads, room};
+use crate::record::addresses::Addresses;
 use crate::record::check_results::{CheckerResult, HARNESS, SERVICE};
 use crate::record::coverage::{CoverageVerdict, FaultCoverage};
 use crate::record::limits::Limit;
@@ -13,11 +17,13 @@ use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::NemesisLog;
 use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
+use crate::record::topology::ShardsEvent;
 use crate::record::user_tests::NO_WORKLOAD;
 use crate::text::words::{clean, counted, number};
 
 /// The results that say whether the run has tested enough.
 const OF_TESTING: [&str; 4] = [super::judge::RUN, SERVICE, HARNESS, room::NAME];
+const EVERY_SHARD: &str = "every shard reached";
 const MAX_EVIDENCE_BYTES: usize = 600;
 const MAX_NAME_BYTES: usize = 100;
 const MAX_UNSEEN: usize = 10;
@@ -37,11 +43,18 @@ pub(crate) struct Claim {
     pub(crate) claim: String,
     pub(crate) status: Status,
     pub(crate) evidence: String,
+    #[serde(skip)]
+    is_of_fault: bool,
 }
 
 impl Claim {
     fn new(claim: impl Into<String>, status: Status, evidence: &str) -> Self {
-        Claim { claim: claim.into(), status, evidence: clean(evidence, MAX_EVIDENCE_BYTES) }
+        Claim {
+            claim: claim.into(),
+            status,
+            evidence: clean(evidence, MAX_EVIDENCE_BYTES),
+            is_of_fault: false,
+        }
     }
 }
 
@@ -54,11 +67,14 @@ pub(crate) fn all(
 ) -> Vec<Claim> {
     let mut claims = vec![consistent(results, plan)];
     claims.extend(unread_keys(history, log, plan));
+    claims.extend(ShardsEvent::at(log, u64::MAX).map(|event| every_shard(&event, history, log)));
     claims.push(recovered(results));
     if results.recovery.recovered == Some(true) {
         claims.extend(unseen::all(history, log, plan).iter().take(MAX_UNSEEN).map(of_unseen));
     }
-    claims.push(no_crash(results));
+    // A run does not see why the servers of others stop.
+    claims
+        .extend(Some(no_crash(results)).filter(|it| it.status != Status::Shown || plan.endpoints.is_empty()));
     claims.extend(Measurement::all(results).iter().map(|it| of_limit(it, plan)));
     claims.extend(results.coverage.faults.iter().filter(|fault| fault.requested).map(of_fault));
     claims.push(tested(results));
@@ -72,6 +88,31 @@ pub(crate) fn not_claimed(claims: &[Claim]) -> Option<String> {
     (!names.is_empty()).then(|| format!("Not claimed: {}.", names.join("; ")))
 }
 
+/// Returns one line for each status, the worst first.
+pub(crate) fn lines(claims: &[Claim]) -> Vec<String> {
+    let line = |(status, label)| {
+        // The coverage lists each class of faults that took effect.
+        let listed =
+            claims.iter().filter(|it| it.status == status && !(it.is_of_fault && status == Status::Shown));
+        let names = Vec::from_iter(listed.map(|it| it.claim.as_str()));
+        (!names.is_empty()).then(|| format!("{label}: {}", names.join(", ")))
+    };
+    let labels = [
+        (Status::Broken, "✕ broken"),
+        (Status::NotShown, "? not shown"),
+        (Status::Shown, "✓ held"),
+        (Status::NotClaimed, "– not tested"),
+    ];
+    labels.into_iter().filter_map(line).collect()
+}
+
+pub(crate) fn tested_shards(claims: &[Claim]) -> Option<String> {
+    claims
+        .iter()
+        .find(|it| it.claim == EVERY_SHARD && it.status == Status::Shown)
+        .map(|it| it.evidence.clone())
+}
+
 fn worst(results: &RunResults, is_meant: impl Fn(&str) -> bool) -> Option<&CheckerResult> {
     let meant = results.checkers.0.iter().rev().filter(|(name, _)| is_meant(name));
     meant.map(|(_, result)| result).max_by_key(|result| result.verdict)
@@ -83,6 +124,13 @@ fn consistent(results: &RunResults, plan: &StoredPlan) -> Claim {
     match worst(results, is_meant) {
         Some(result) if result.verdict == Verdict::Invalid => claim(Status::Broken, &result.reason),
         Some(result) if result.verdict == Verdict::Unknown => claim(Status::NotShown, &result.reason),
+        // A system that stays down cannot show what it has lost.
+        _ if results.recovery.recovered == Some(false)
+            && let Some(run) =
+                results.checker(super::judge::RUN).filter(|it| it.verdict == Verdict::Unknown) =>
+        {
+            claim(Status::NotShown, &run.reason)
+        }
         _ if plan.workload == NO_WORKLOAD => claim(Status::NotClaimed, "the run had no workload"),
         _ => {
             let operations = counted(results.coverage.operations.total(), "operation");
@@ -96,6 +144,44 @@ fn unread_keys(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option
     let evidence =
         format!("the final reads saw {} of {}", number(read as u64), counted(written as u64, "written key"));
     Some(Claim::new("no loss of older keys", Status::NotClaimed, &evidence))
+}
+
+fn every_shard(event: &ShardsEvent, history: &History, log: &NemesisLog) -> Claim {
+    let Layout { primaries, groups, confined_to } = &event.layout;
+    let claim =
+        |status, evidence: &str| Claim::new(EVERY_SHARD, status, &Addresses::of(log).replace(evidence));
+    let shards = counted(primaries.len() as u64, "shard");
+    if let Some(primary) = confined_to {
+        return claim(
+            Status::NotClaimed,
+            &format!("the hash tag in the prefix allows 1 of {shards}, that of {primary}"),
+        );
+    }
+    if event.marking.is_none() {
+        return claim(
+            Status::NotClaimed,
+            "only a built-in workload and client, without --initial, spread their keys",
+        );
+    }
+    let successes = history.events().filter(|event| event.event_type == EventType::Ok);
+    let mut served = BTreeSet::new();
+    served.extend(successes.filter_map(|event| key_group::of_key(event.value.as_pair()?.0.as_str()?)));
+    if primaries.is_empty() {
+        let groups = counted(served.len() as u64, "group");
+        return claim(
+            Status::NotClaimed,
+            &format!("the shards are hidden, so the keys were spread over {groups}"),
+        );
+    }
+    let has_data = |primary: &&String| {
+        groups
+            .iter()
+            .any(|group| group.primary.as_ref() == Some(*primary) && served.contains(group.name.as_str()))
+    };
+    match Vec::from_iter(primaries.iter().filter(|it| !has_data(it)).cloned()).as_slice() {
+        [] => claim(Status::Shown, &format!("{shards}: {}", primaries.join(", "))),
+        others => claim(Status::NotClaimed, &format!("of {shards}, no data was on {}", others.join(", "))),
+    }
 }
 
 fn recovered(results: &RunResults) -> Claim {
@@ -142,7 +228,10 @@ fn of_fault(fault: &FaultCoverage) -> Claim {
             Status::NotShown,
             fault.reasons.first().map_or("none took effect", String::as_str),
         ),
-        count => Claim::new(claim, Status::Shown, &format!("{} took effect", number(count))),
+        count => Claim {
+            is_of_fault: true,
+            ..Claim::new(claim, Status::Shown, &format!("{} took effect", number(count)))
+        },
     }
 }
 

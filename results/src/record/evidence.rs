@@ -49,3 +49,9 @@ pub(crate) fn key(evidence: &Evidence) -> Option<&Value> {
 pub(crate) fn end(operation: &QuotedOperation) -> usize {
     operation.ret.unwrap_or(operation.call)
 }
+
+/// Returns the nodes that have granted a lock together.
+pub(crate) fn granted_by(operation: &QuotedOperation) -> Option<String> {
+    let nodes = operation.output.as_ref()?.get(model::names::GRANTED_BY)?.as_list()?;
+    Some(Vec::from_iter(nodes.iter().filter_map(|node| node.as_str())).join(", "))
+}

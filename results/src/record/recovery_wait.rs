@@ -152,6 +152,9 @@ pub struct PartSeen {
     pub address: Option<String>,
     /// Whether it has only the changes, or only the reads.
     pub changes: Option<bool>,
+    /// Whether `address` describes a shard.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_shard: bool,
     /// In the first seconds of the load, unless a fault came earlier.
     pub at_first: Counts,
     /// Until the first fault.

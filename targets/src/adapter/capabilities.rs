@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use checkers::Name;
+use model::key_group::Layout;
 use serving::server::ServerError;
 use serving::simulator::World;
 
@@ -195,6 +196,29 @@ pub trait Inspection: Send + Sync {
     /// digests. Equal data gives equal digests. A node that provides none maps to an error.
     async fn digests(&self, _cluster: &[NodeAddress]) -> Option<BTreeMap<Name, Result<String, String>>> {
         None
+    }
+
+    /// Returns the shards with the `known` key groups, and one more for each shard that has none.
+    #[doc(hidden)]
+    async fn shards(
+        &self,
+        _cluster: &[NodeAddress],
+        _options: &TargetOptions,
+        _known: &Layout,
+    ) -> Option<Layout> {
+        None
+    }
+
+    /// Returns the nodes through which all clients go, if those are balancers or proxies.
+    #[doc(hidden)]
+    fn fronts(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns whether a front has left a connection on a former primary.
+    #[doc(hidden)]
+    fn has_demoted_connection(&self) -> bool {
+        false
     }
 
     /// Returns whether a client has received a body that only the end of its HTTP connection delimited.

@@ -72,6 +72,11 @@ pub trait LockService: Send {
     /// Returns [`stale_token`] if fencing rejects the write. Other errors may be indeterminate.
     async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError>;
 
+    /// Returns the nodes that have agreed to the last grant, if it needs several.
+    fn granted_by(&self) -> &[Name] {
+        &[]
+    }
+
     /// Returns the node that the last call used. `None` means the client's home node, and an empty name
     /// means that no single node answered.
     fn last_node(&self) -> Option<&Name> {

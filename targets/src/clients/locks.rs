@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::{Name, Process, Value};
+use model::names::GRANTED_BY;
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::internal::{Outcome, Perform};
 use workloads::{Client, Op};
@@ -74,7 +75,16 @@ impl LockClient {
                         ("token", token),
                         ("waited_ms", waited),
                     ];
-                    return Outcome::Ok(map(&kept.into_iter().chain(rest).collect::<Vec<_>>()));
+                    let mut grant = map(&kept.into_iter().chain(rest).collect::<Vec<_>>());
+                    if let (Value::Map(entries), servers @ [_, ..]) = (&mut grant, self.service.granted_by())
+                    {
+                        let servers = Value::list(servers.iter().map(|it| Value::from(it.as_str())));
+                        *entries = [(GRANTED_BY.into(), servers)]
+                            .into_iter()
+                            .chain(entries.iter().cloned())
+                            .collect();
+                    }
+                    return Outcome::Ok(grant);
                 }
                 Ok(Ok(None)) => {
                     backoff::served();
@@ -196,10 +206,11 @@ impl StoreAndLock {
     }
 
     fn lock(&mut self, name: &str) -> Option<&mut LockClient> {
-        if !self.locks.contains_key(name) {
-            self.locks.insert(name.to_owned(), (self.make)(name)?);
+        let in_group = super::key_group::prefix() + name;
+        if !self.locks.contains_key(&in_group) {
+            self.locks.insert(in_group.clone(), (self.make)(name)?);
         }
-        self.locks.get_mut(name)
+        self.locks.get_mut(&in_group)
     }
 }
 

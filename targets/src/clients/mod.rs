@@ -30,6 +30,7 @@ pub(crate) mod driver;
 pub(crate) mod error;
 pub mod etcd;
 mod interactive;
+pub(crate) mod key_group;
 pub(crate) mod lock_service;
 pub(crate) mod locks;
 mod mongodb;

@@ -11,6 +11,7 @@ pub(crate) mod keys;
 pub(crate) mod lock;
 mod queue;
 mod redirect;
+pub(crate) mod shards;
 mod transactions;
 pub(crate) mod usage;
 

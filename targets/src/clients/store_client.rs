@@ -55,6 +55,9 @@ pub(crate) trait Directory: Send + Sync {
     /// Returns the known servers, and looks for more in the background.
     fn refresh(&self) -> Vec<(Name, String)>;
 
+    /// Notes that a kept connection has led to a former primary.
+    fn note_demoted_connection(&self) {}
+
     /// Returns the announced address of the primary, if a service such as Sentinel appoints it.
     async fn appointed_primary(&self) -> Result<Option<String>, ClientError>;
 }
@@ -161,13 +164,22 @@ impl StoreClient {
         request: Option<Request<'_>>,
     ) -> Result<Value, ClientError> {
         let deadline = Instant::now() + self.time_limit;
+        let group = super::key_group::prefix();
         let key = match Action::of(op) {
+            _ if !group.is_empty() => &group,
             Some(Action::Send { key, .. } | Action::Poll { key, .. }) => key,
             _ => request.map_or(op.f.as_str(), |request| request.key()),
         };
         if self.route == Route::Home {
             self.drop_closed_connection();
-            let answer = self.attempt(op, request, false, deadline).await;
+            let was_connected = self.is_connected();
+            let mut answer = self.attempt(op, request, false, deadline).await;
+            let is_demoted = answer.as_ref().is_err_and(|error| is_from_replica(&error.reason));
+            if let Some(directory) = self.directory.clone().filter(|_| was_connected && is_demoted) {
+                self.nodes[self.current].connection = None;
+                answer = self.attempt(op, request, false, deadline).await;
+                directory.note_demoted_connection();
+            }
             if matches!(&answer, Err(error) if error.meaning == ErrorClass::NotHere) && !self.is_connected() {
                 sleep_until(deadline.min(Instant::now() + PAUSE_AFTER_NO_CONNECTION)).await;
             }
@@ -244,6 +256,10 @@ impl StoreClient {
             let error = match self.attempt(op, request, migrating.is_some(), deadline).await {
                 Err(error) if error.meaning == ErrorClass::NotHere => error,
                 answer => {
+                    // The next process must not begin at a frozen server.
+                    if let Some(directory) = self.directory.as_ref().filter(|_| !self.is_connected()) {
+                        directory.refresh();
+                    }
                     self.remember(key, migrating.unwrap_or(node));
                     return Some(answer);
                 }
@@ -251,7 +267,7 @@ impl StoreClient {
             tried.push(node);
             let server = self.nodes.get_mut(node)?;
             let redirect = Redirect::parse(&error.reason, &server.address);
-            let is_replica = error.reason == IS_REPLICA || error.reason.starts_with("READONLY");
+            let is_replica = is_from_replica(&error.reason);
             let rank = match server.connection {
                 _ if is_replica || redirect.is_some() => Rank::NotResponsible,
                 Some(_) => Rank::Rejected,
@@ -373,6 +389,10 @@ impl StoreClient {
             }
         }
     }
+}
+
+fn is_from_replica(error: &str) -> bool {
+    error == IS_REPLICA || error.starts_with("READONLY")
 }
 
 #[async_trait]

@@ -1,6 +1,7 @@
 //! The TLS settings and handshakes of clients.
 
 mod members;
+mod refusal;
 
 use std::io;
 use std::path::Path;
@@ -21,6 +22,7 @@ use super::error::ClientError;
 use crate::io::transport::unix_path;
 use crate::io::user_file::{self, CONFIG_MIB};
 use members::MemberVerifier;
+pub(crate) use refusal::CERTIFICATE_REFUSED;
 
 #[doc(hidden)]
 pub use crate::compat::stream::*;
@@ -30,7 +32,11 @@ const SYSTEM_CA_BUNDLE: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// The TLS settings of a client: trusted CAs and an optional client certificate.
 #[derive(Clone)]
-pub struct TlsConfig(Arc<ClientConfig>);
+pub struct TlsConfig {
+    config: Arc<ClientConfig>,
+    /// The name to ask for and to verify, in place of the dialled one.
+    server_name: Option<ServerName<'static>>,
+}
 
 impl std::fmt::Debug for TlsConfig {
     /// Omits the contents, which include the private key.
@@ -41,7 +47,7 @@ impl std::fmt::Debug for TlsConfig {
 
 impl PartialEq for TlsConfig {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        Arc::ptr_eq(&self.config, &other.config) && self.server_name == other.server_name
     }
 }
 
@@ -77,20 +83,25 @@ impl TlsConfig {
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
             }
         };
-        Ok(TlsConfig(Arc::new(config)))
+        Ok(TlsConfig { config: Arc::new(config), server_name: None })
+    }
+
+    /// Returns `None` unless this is a host name or an IP address.
+    pub(crate) fn with_server_name(self, name: &str) -> Option<Self> {
+        Some(TlsConfig { server_name: Some(name.to_owned().try_into().ok()?), ..self })
     }
 
     /// Returns settings that reject every server.
     pub(super) fn without_authorities() -> Result<Self, String> {
         let builder = with_usual_versions()?.with_root_certificates(RootCertStore::empty());
-        Ok(TlsConfig(Arc::new(builder.with_no_client_auth())))
+        Ok(TlsConfig { config: Arc::new(builder.with_no_client_auth()), server_name: None })
     }
 
     /// Returns the same settings, offering these application protocols.
     pub(crate) fn with_alpn(&self, protocols: &[&str]) -> Self {
-        let mut config = ClientConfig::clone(&self.0);
+        let mut config = ClientConfig::clone(&self.config);
         config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-        TlsConfig(Arc::new(config))
+        TlsConfig { config: Arc::new(config), server_name: self.server_name.clone() }
     }
 
     pub(crate) async fn handshake<S>(&self, address: &str, stream: S) -> io::Result<TlsStream<S>>
@@ -101,8 +112,9 @@ impl TlsConfig {
             Some(_) => "localhost",
             None => address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']),
         };
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await
+        let dialled = || ServerName::try_from(host.to_owned()).map_err(io::Error::other);
+        let name = self.server_name.clone().map_or_else(dialled, Ok)?;
+        TlsConnector::from(Arc::clone(&self.config)).connect(name, stream).await
     }
 }
 
@@ -146,6 +158,7 @@ pub(super) fn tls_error(error: &io::Error) -> Option<&TlsError> {
 pub(crate) fn handshake_error(address: &str, error: &io::Error) -> ClientError {
     ClientError::unsent(match tls_error(error) {
         Some(TlsError::InvalidMessage(InvalidMessage::InvalidContentType)) => lacks_tls(address),
+        Some(TlsError::InvalidCertificate(problem)) => refusal::explain(problem),
         _ => format!("TLS handshake with {address} failed: {error}"),
     })
 }

@@ -5,10 +5,12 @@
 //! | `url`, `login`, `options`, `settings` | what the user gave |
 //! | `report`, `probe_redis`, `probe_etcd`, `sentinel` | what one server says |
 //! | `survey`, `contact` | the search for the other servers, and the checks before a run |
+//! | `fronts` | whether the given addresses are balancers or proxies |
 //! | `startup` | the wait for servers that have just been started |
 //! | `system` | the servers that are known so far |
 
 mod contact;
+mod fronts;
 mod login;
 pub(crate) mod options;
 mod probe_etcd;

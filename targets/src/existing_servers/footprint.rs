@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 use workloads::internal::{Outcome, Perform};
 use workloads::{Client, Op};
 
+use crate::clients::key_group;
 use crate::clients::redis::keys::keys;
 use crate::existing_servers::discovery::{System, Topology};
 use crate::types::Kind;
@@ -439,7 +440,7 @@ struct Tracked {
 #[async_trait]
 impl Perform for Tracked {
     async fn perform(&mut self, op: &Op) -> Outcome {
-        let names = keys(op);
+        let names = Vec::from_iter(keys(op).iter().map(|name| key_group::prefix() + name));
         if !names.is_empty() {
             if let Err(error) = self.footprint.check_room(&names) {
                 return Outcome::mistake(error);

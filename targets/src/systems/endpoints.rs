@@ -17,6 +17,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use checkers::Process;
+use model::key_group::Layout;
 use workloads::{Capability, Client};
 
 use crate::adapter::{
@@ -217,12 +218,15 @@ impl Adapter for Endpoints {
         let footprint = self.footprint_on(Arc::clone(&system), options);
         let redis = system.redis().cloned();
         if let (Some(redlock), Some(redis)) = (&self.redlock, &redis) {
-            let servers = system.servers().into_iter().map(|server| server.address).collect();
+            let servers = system.servers().into_iter().map(|server| (server.name, server.address)).collect();
             return redlock.open(servers, redis, process, options).map(|client| footprint.track(client));
         }
         let protocol = system.protocol();
         self.address(cluster.get(home).ok_or("there is no such endpoint")?)?;
+        let home = home % system.entrances().len().max(1);
         let route = match (self.kind, options.get("reads")) {
+            // Trying again would hide the failures that an application gets.
+            _ if system.fronts().len() == 1 => Route::Home,
             (Kind::Redis, Some("home")) => Route::Anywhere,
             (Kind::Redis, _) => Route::Primary,
             (Kind::Etcd, _) => Route::Home,
@@ -230,10 +234,10 @@ impl Adapter for Endpoints {
         let (directory, op_timeout) = (Arc::new(Arc::clone(&system)), options.op_timeout);
         let open = move |home: usize| -> Box<dyn Client> {
             let address =
-                directory.servers().get(home).map(|server| server.address.clone()).unwrap_or_default();
+                directory.entrances().get(home).map(|server| server.address.clone()).unwrap_or_default();
             let directory = Arc::clone(&directory);
             let store = move |timeout| {
-                let nodes = directory.servers().into_iter().map(|server| (server.name, server.address));
+                let nodes = directory.entrances().into_iter().map(|server| (server.name, server.address));
                 StoreClient::with_protocol(directory.protocol(), nodes, home, route, timeout)
                     .with_directory(directory.clone())
             };
@@ -250,7 +254,7 @@ impl Adapter for Endpoints {
         };
         let client: Box<dyn Client> = match route {
             Route::Home => Box::new(failover::Failover::new(system, home, open)),
-            Route::Anywhere | Route::Primary => open(home),
+            Route::Anywhere | Route::Primary => open(system.next_answering(home)),
         };
         Ok(footprint.track(client))
     }
@@ -341,7 +345,27 @@ impl Inspection for Endpoints {
     async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
         let (protocol, address) = (self.known_system()?.protocol(), self.endpoint(node)?);
         let (server, process) = tokio::join!(protocol.describe(&address), protocol.process(&address));
-        server.map(|server| ServerInfo { process: process.or(server.process), ..server })
+        let server = server?;
+        if self.known_system()?.is_only_front(&address) {
+            // A balancer before etcd leads to another member with each connection.
+            let role = server.role.filter(|_| self.kind == Kind::Redis);
+            let role = role.map_or("front".to_owned(), |role| format!("front of a {role}"));
+            return Some(ServerInfo { role: Some(role), process: None, ..server });
+        }
+        Some(ServerInfo { process: process.or(server.process), ..server })
+    }
+
+    async fn shards(&self, _: &[NodeAddress], _: &TargetOptions, known: &Layout) -> Option<Layout> {
+        self.known_system()?.shards(known).await
+    }
+
+    fn fronts(&self) -> Vec<String> {
+        let fronts = self.known_system().map(|system| system.pure_fronts()).unwrap_or_default();
+        fronts.into_iter().map(|front| front.name.to_string()).collect()
+    }
+
+    fn has_demoted_connection(&self) -> bool {
+        self.known_system().is_some_and(|system| system.has_demoted_connection())
     }
 }
 

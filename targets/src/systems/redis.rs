@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::Process;
+use model::key_group::Layout;
 use tokio::time::timeout;
 use workloads::{Capability, Client};
 
@@ -29,9 +30,10 @@ use crate::adapter::{
 };
 use crate::clients::locks::StoreAndLock;
 use crate::clients::protocol::Protocol;
+use crate::clients::redis::shards::Slots;
 use crate::clients::redis::usage::{self, Usage};
 use crate::clients::redis::{DRIVER, RedisProtocol};
-use crate::clients::store_client::{Route, StoreClient};
+use crate::clients::store_client::{Directory, Route, StoreClient};
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
 use crate::types::{
@@ -315,6 +317,21 @@ impl Lifecycle for Redis {
 impl Inspection for Redis {
     async fn describe(&self, node: &NodeAddress, _options: &TargetOptions) -> Option<ServerInfo> {
         login::protocol(node).describe(&client_address(node)).await
+    }
+
+    async fn shards(
+        &self,
+        cluster: &[NodeAddress],
+        options: &TargetOptions,
+        known: &Layout,
+    ) -> Option<Layout> {
+        Settings::read(options).ok().filter(|settings| settings.topology == Topology::Cluster)?;
+        let redis = login::protocol(cluster.first()?).protocol();
+        let nodes = redirects::Announced(cluster.to_vec());
+        let name_of =
+            |announced: String| nodes.locate(&announced).map_or(announced, |(name, _)| name.to_string());
+        let servers = Vec::from_iter(cluster.iter().map(client_address));
+        Slots::ask(&redis.dialer, &servers, &name_of).await?.layout(&redis.prefix, &known.groups)
     }
 }
 

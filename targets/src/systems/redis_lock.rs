@@ -194,7 +194,8 @@ impl Adapter for RedisLock {
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
         let protocol = login::protocol(cluster.first().ok_or("the cluster has no nodes")?).protocol();
-        self.clients.open(cluster.iter().map(client_address).collect(), &protocol, process, options)
+        let servers = cluster.iter().map(|node| (node.name.clone(), client_address(node))).collect();
+        self.clients.open(servers, &protocol, process, options)
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {

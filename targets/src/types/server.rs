@@ -8,6 +8,12 @@ pub struct Contact {
     pub addresses: Vec<String>,
     /// What the user should know, such as members that did not answer.
     pub warnings: Vec<String>,
+    /// The given addresses, if all clients go through them.
+    #[doc(hidden)]
+    pub fronts: Vec<String>,
+    /// How the clients use the given addresses, if there is a choice.
+    #[doc(hidden)]
+    pub reading: Option<String>,
 }
 
 /// The product, version and role of a server, for the summary and the report.

@@ -69,3 +69,9 @@ pub fn code(fields: &Extra) -> Option<&str> {
 pub fn mistake(error: &str) -> Option<&str> {
     error.strip_prefix(MISTAKE)
 }
+
+/// Returns whether one of our own stores has said that a `cas` does not match. Stored simulations must repeat, so
+/// their clients do not mark that as contention.
+pub fn is_mismatch_of_own_store(fields: Option<&Extra>) -> bool {
+    fields.and_then(|fields| fields.error.as_ref()?.as_str()) == Some("the key has a different value")
+}

@@ -8,6 +8,7 @@
 //! | [`start_failure`] | why a server did not start |
 //! | [`deployment`] | what ran in containers or pods |
 //! | [`exit_code`] | the exit codes of the commands |
+//! | [`key_group`] | the data of a workload on one shard |
 //! | [`names`] | the names under which one crate stores what another reads |
 //! | [`text`] | escapes, shortens and wraps untrusted text |
 //!
@@ -18,6 +19,7 @@ pub mod crash_cause;
 pub mod deployment;
 pub mod error_code;
 pub mod exit_code;
+pub mod key_group;
 pub mod names;
 pub mod start_failure;
 pub mod text;

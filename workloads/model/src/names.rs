@@ -5,3 +5,6 @@
 pub const NO_EFFECT: &str = "no_effect";
 /// The directory of a run that has one subdirectory per node.
 pub const NODES: &str = "nodes";
+
+/// The field of a lock's grant with the nodes that have agreed, if it needs several.
+pub const GRANTED_BY: &str = "granted_by";

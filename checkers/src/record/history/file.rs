@@ -69,6 +69,18 @@ impl History {
         self
     }
 
+    /// Marks this as a copy of all events of `source`, which may be a part of a history. Returns `None` if an
+    /// initial state has added events to that.
+    #[doc(hidden)]
+    pub fn in_place_of(self, source: &History) -> Option<Self> {
+        let copy = self.copied_from(source);
+        if source.len().checked_sub(1).is_none_or(|last| source.origin(last) == last) {
+            return Some(copy);
+        }
+        let origins = (0..source.len()).map(|position| source.origin(position) as u32);
+        (!source.is_setup(0)).then(|| copy.part_from(origins.collect()))
+    }
+
     /// Replaces each client value `[key, value]` by `value`, for a checker of a single object.
     #[must_use]
     pub fn without_keys(mut self) -> Self {

@@ -6,6 +6,7 @@ use checkers::model::DecodeError;
 use checkers::registry::checker_by_name;
 use checkers::{Checker, History};
 use results::internal::{DEFAULT_LEVEL, StoredPlan};
+use results::nemesis::NemesisLog;
 use serde_json::Value as Json;
 use workloads::Workload;
 use workloads::checks::{CheckerOptions, Selection, SelectionError, is_checker};
@@ -14,6 +15,7 @@ use workloads::internal::left_out;
 use super::custom;
 use super::flags::{self, Group};
 use crate::commands::cli::CheckArgs;
+use crate::engine::check::key_groups::has_wrapped_values;
 use crate::engine::lookup::{PlanError, workload_by_name};
 use crate::engine::plan::workload_option;
 
@@ -55,6 +57,10 @@ impl Chosen {
     /// Verifies that every checker can decode the history. A failure is bad input, not an `unknown`
     /// verdict.
     pub(super) fn understands(&self, history: &History) -> Result<(), PlanError> {
+        // The check takes the key groups apart first.
+        if has_wrapped_values(&NemesisLog::of(history)) {
+            return Ok(());
+        }
         self.checkers.iter().try_for_each(|checker| {
             let mut understood = checker.understands(history);
             if self.keyed && checker.name() == "staleness" {

@@ -8,6 +8,8 @@ mod for_tests;
 mod login;
 mod settling;
 mod start;
+mod topology;
+mod under_faults;
 
 use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
@@ -16,46 +18,44 @@ use futures_util::future::OptionFuture;
 use machines::backend::{Environment, Links, TeardownError};
 use machines::interrupt::Interrupt;
 use machines::nodes::{Cluster, NodeLoss};
+use results::nemesis::Traffic;
 use results::nemesis::events::{
     NodeLostEvent, Payload, PhaseEvent, Replica, ReplicasEvent, StrictString, TeardownFailureEvent, phase,
 };
-use results::nemesis::{HarnessCpu, Traffic};
 use results::text::visible;
 use targets::clients::external::Programs;
 use targets::proxy::Proxy;
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
 use tokio::task::{JoinSet, LocalSet};
 use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
 
-use super::backlog::HeldBack;
-use super::cpu_usage::Stopwatch;
 pub use super::failure::ExecuteError;
 use super::final_reads::FinalPhase;
 use super::healed::Healed;
 use super::jobs::{self, JobReports};
-use super::load::{FurtherRequests, Load};
+use super::load::Renewal;
 use super::old_elements::OldElements;
-use super::pacing::{self, UnderFaults};
+use super::pacing;
 use super::program::{self, RunClients};
 use super::progress::Progress;
 use super::proof::{self, Prover};
 use super::rate::Rate;
 use super::recovery::WithHolders;
-use super::releases::{SharedLoad, UntilReleased};
+use super::releases::SharedLoad;
 use super::resilience::Resilient;
 use super::scenarios::ScenarioRun;
 use super::servers::ServerLog;
 use super::settle::Settled;
-use super::shared::{Fitted, SharedServers};
+use super::shards::Spread;
+use super::shared::SharedServers;
 use super::witness::Witness;
 use super::{monitor, parts, proxied, support};
 use crate::engine::patience::{Controls, Patience};
-use crate::engine::plan::{Plan, driven};
+use crate::engine::plan::Plan;
 use crate::engine::workload_file::Generators;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
-use crate::faults::runner::{LoadStatus, MAX_EXTENSION, record_event};
+use crate::faults::runner::record_event;
 use crate::faults::{FaultRunner, runner};
 use crate::recorder::Recorder;
 pub(crate) use crashes::crash_recorder;
@@ -131,6 +131,7 @@ pub(crate) fn execute(
         clients_started: Cell::default(),
         is_loading: Cell::default(),
         resilient: OnceCell::new(),
+        spread: OnceCell::new(),
         old_elements: OldElements::of(plan),
         scenarios: ScenarioRun::of(plan, &runner, &patience.load_end),
     };
@@ -216,6 +217,7 @@ struct Phases<'a> {
     clients_started: Cell<bool>,
     is_loading: Cell<bool>,
     resilient: OnceCell<Arc<Resilient>>,
+    spread: OnceCell<Arc<Spread>>,
     old_elements: Option<OldElements>,
     scenarios: Option<ScenarioRun>,
 }
@@ -358,6 +360,8 @@ impl Phases<'_> {
             }
         }
 
+        self.count_shares();
+        self.note_topology().await;
         let mut load = self.start_load();
         load.wake = Arc::clone(&generators.answered);
         load.parts = self.runner.parts.settings.is_some().then(|| Arc::clone(&self.runner.parts));
@@ -365,9 +369,11 @@ impl Phases<'_> {
 
         let direct = proxied::through(self.proxy, self.plan.concurrency, Arc::new(self.clients()));
         let mut witness = Witness::start(self.plan, &self.programs, direct, Arc::clone(&load.failures));
-        let set_up = generators.setup(workload.setup_generator(&workload_options));
+        let set_up = match self.spread.get() {
+            Some(spread) => spread.setup_generator(),
+            None => generators.setup(workload.setup_generator(&workload_options)),
+        };
         self.programs.on_exit(crashes::of_clients(self.recorder));
-        self.count_shares();
         let first_delivery = self.prepare_load(&mut load, set_up).await?;
         if self.interrupt.is_raised() {
             return Ok(());
@@ -380,6 +386,7 @@ impl Phases<'_> {
         self.progress.count_down(self.plan.time_limit);
         let mut generator: Box<dyn Generator> = match &self.scenarios {
             Some(scenarios) => Box::new(scenarios.clone()),
+            None if let Some(spread) = self.spread.get() => spread.generator(),
             None => generators.load(workload.generator(&workload_options)),
         };
         if workload.takes_turns() {
@@ -400,7 +407,7 @@ impl Phases<'_> {
             }
         };
         Box::pin(self.load_beside(self.session(&settled, fault_runtime), loading)).await?;
-        for warning in workload.idle_settings() {
+        for warning in workload.idle_settings().into_iter().filter(|_| self.spread.get().is_none()) {
             self.progress.warn(self.recorder, &warning);
         }
 
@@ -429,6 +436,10 @@ impl Phases<'_> {
                 && self.runner.are_all_down().await,
         };
         let recovered = healed.recover(&mut load, generator, blocking, &unhealed).await?;
+        load.renewal = Renewal::default();
+        if recovered {
+            self.warn_of_demoted_connection();
+        }
         if let Some(witness) = witness.as_mut().filter(|_| recovered) {
             witness.note_recovery();
         }
@@ -468,6 +479,7 @@ impl Phases<'_> {
                 reads_every_key: self.remaining_reads(&workload_options).is_some(),
                 first_delivery,
                 fault_runtime,
+                is_spread: self.spread.get().is_some(),
                 is_shared: self.shared.is_some(),
             };
             finals.run(&mut load, reads).await?;
@@ -481,7 +493,7 @@ impl Phases<'_> {
             self.progress.warn(self.recorder, warning);
         }
         if !self.interrupt.is_raised() {
-            let is_healthy = recovered && unhealed.lost.is_empty();
+            let is_healthy = recovered && !self.has_broken_part() && unhealed.lost.is_empty();
             // As an error it enters the history, where a later check finds it.
             if let Some(problem) = self.plan.custom.as_ref().and_then(|custom| custom.problem(is_healthy)) {
                 return Err(ExecuteError::WorkloadEnded(problem));
@@ -508,44 +520,6 @@ impl Phases<'_> {
             self.phase(phase::DONE);
         }
         Ok(())
-    }
-
-    async fn load_under_faults(
-        &self,
-        load: &mut Load,
-        generator: impl Generator,
-        blocking: Option<SharedLoad>,
-        fault_runtime: &tokio::runtime::Handle,
-    ) -> Result<(), ExecuteError> {
-        let stopwatch = (!self.plan.backend.kind().has_virtual_time()).then(Stopwatch::start);
-        let began = self.recorder.now();
-        let status = Arc::new(LoadStatus::new(pacing::of(self.plan, &self.runner.parts), began));
-        let (stop, stopped) = watch::channel(false);
-        let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
-        let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
-        let limit = self.plan.driven.as_ref().map_or(self.plan.time_limit, |_| driven::LONGEST);
-        let end = began + limit.as_nanos() as u64;
-        let parts = Arc::clone(&self.runner.parts);
-        let generator = HeldBack::new(generator, self.plan, &parts, end);
-        let generator = Fitted::new(generator, self.shared, end);
-        let mut generator = UnderFaults::new(generator, status, end, self.plan, parts, self.patience);
-        let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
-        load.further = FurtherRequests::of(self.plan).filter(|_| parts::delivery(self.plan).is_none());
-        let loaded =
-            load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
-        load.further = None;
-        if let Some(stopwatch) = stopwatch {
-            runner::record(self.recorder, HarnessCpu::NAME, stopwatch.stop(), None, None);
-        }
-        let _ = stop.send(true);
-        let delays = faults.await??;
-        let fixed = self.plan.fault_timing.interval.filter(|_| !self.plan.fault_timing.adapts);
-        let mut notes = pacing::notes(&delays, generator.extension(), generator.awaited, fixed);
-        // Such steps have no planned times.
-        notes.retain(|_| !self.plan.schedule.steps.iter().any(|step| step.is_inside_request()));
-        notes.iter().for_each(|note| self.progress.println(note));
-        pacing::record(self.recorder, delays, generator.extension(), &notes);
-        Ok(loaded?)
     }
 
     async fn heal(&self, fault_runtime: &tokio::runtime::Handle) -> Result<runner::Unhealed, ExecuteError> {

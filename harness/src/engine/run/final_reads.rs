@@ -23,6 +23,7 @@ use machines::interrupt::Interrupt;
 use machines::nodes::Cluster;
 use results::headline::anomaly;
 use results::internal::{Awaited, FinalWaitEvent};
+use results::nemesis::NemesisLog;
 use results::nemesis::events::{SettleEvent, StrictString};
 use targets::clients::external::Programs;
 use tokio::runtime::Handle;
@@ -34,6 +35,7 @@ use super::load::{Load, LoadError};
 use super::parts;
 use super::progress::Progress;
 use super::rate::Rate;
+use crate::engine::check::key_groups::for_each_group;
 use crate::engine::patience::Patience;
 use crate::engine::plan::Plan;
 use crate::faults::FaultRunner;
@@ -79,15 +81,22 @@ pub(super) struct FinalPhase<'a> {
     pub(super) first_delivery: Option<BeforeLoad>,
     /// Whether the servers existed before the run. One that no client uses may be down.
     pub(super) is_shared: bool,
+    /// Whether each shard has a copy of the workload, which only its primary reads.
+    pub(super) is_spread: bool,
 }
 
 impl FinalPhase<'_> {
     pub(super) async fn run(&self, load: &mut Load, operations: Box<dyn Generator>) -> Result<(), LoadError> {
         let mut checkers = self.plan.workload.checkers();
+        if let Some(history) = self.is_spread.then(|| self.recorder.history()).flatten() {
+            checkers = for_each_group(checkers, &NemesisLog::of(&history));
+        }
         checkers.retain(|checker| Facts::of(checker.as_ref()).stake().is_some());
         let of_reads = self.read_until_settled(load, operations, &checkers).await?;
         let of_work = match self.jobs {
             Some(reports) => self.await_jobs(load, reports, &checkers).await?,
+            // Redis delivers nothing later, so the drain of each queue has seen all.
+            None if self.is_spread => None,
             None => self.await_deliveries(load).await?,
         };
         let mut wait = of_work.or(of_reads);
@@ -138,7 +147,7 @@ impl FinalPhase<'_> {
         if readers.is_empty() {
             return Ok(None);
         }
-        if !self.is_shared {
+        if !self.is_shared && !self.is_spread {
             readers.add_other_nodes(self.plan.serving_nodes(), self.plan.concurrency);
             self.read(load, &mut readers).await?;
         }

@@ -5,6 +5,7 @@
 
 mod answers;
 mod further;
+mod renewal;
 mod worker;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -26,6 +27,7 @@ use crate::faults::runner::parts::Parts;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
 pub(super) use further::FurtherRequests;
+pub(super) use renewal::Renewal;
 pub use worker::OpenClient;
 pub(super) use worker::Servers;
 use worker::{Call, Completion, Workers};
@@ -82,8 +84,9 @@ pub struct Load {
     /// Signals each operation that the system did not serve.
     pub(super) failures: Arc<Notify>,
     pub(super) further: Option<FurtherRequests>,
-    /// Counts how often all clients were replaced.
-    generation: u32,
+    pub(super) renewal: Renewal,
+    /// Counts how often the client of each thread was replaced without an `info`.
+    generations: Vec<u32>,
 }
 
 impl Load {
@@ -127,7 +130,8 @@ impl Load {
             wake: Arc::default(),
             parts: None,
             failures: Arc::default(),
-            generation: 0,
+            renewal: Renewal::default(),
+            generations: vec![0; threads.len()],
             threads,
             options,
             recorder,
@@ -230,7 +234,13 @@ impl Load {
         self.outstanding += 1;
         let home = self.homes[t as usize];
         self.calls[t as usize]
-            .send(Call { process, home, generation: self.generation, op, timeout: self.options.op_timeout })
+            .send(Call {
+                process,
+                home,
+                generation: self.generations[t as usize],
+                op,
+                timeout: self.options.op_timeout,
+            })
             .map_err(|_| LoadError::WorkerLost)
     }
 
@@ -283,8 +293,10 @@ impl Load {
             self.failures.notify_one();
         }
         generator.update(id, &event);
-        if event.event_type == EventType::Info {
-            // The operation may still take effect, so the thread continues as a new process.
+        let is_renewed = self.renewal.is_due(thread, &event);
+        self.generations[thread as usize] += u32::from(is_renewed);
+        // After an `info`, the operation may still take effect, so the thread continues as a new process.
+        if is_renewed || event.event_type == EventType::Info {
             self.replace_process(thread)?;
         }
         match pause {
@@ -306,7 +318,7 @@ impl Load {
     /// Gives each idle thread a new client, also of a program that reconnects.
     pub(super) fn replace_clients(&mut self) -> Result<(), LoadError> {
         self.programs.stop_keeping();
-        self.generation += 1;
+        self.generations.iter_mut().for_each(|generation| *generation += 1);
         (0..self.options.concurrency).try_for_each(|thread| self.replace_process(thread))
     }
 

@@ -26,6 +26,7 @@
 //! | `healed`, [`recovery`] | the recovery phase; asks until every client, operation and address is served again, and records what it saw |
 //! | `settle` | waits for failovers before the final reads |
 //! | `final_reads` | repeats the final reads while a node lags or does not answer, and waits for the missing elements of a queue |
+//! | `shards` | one copy of the workload on each shard |
 //! | `shared` | warnings and cleanup on existing servers |
 //! | [`monitor`] | records primaries and log growth |
 //! | `servers` | records the address, version and role of each server, and when it stops answering |
@@ -66,6 +67,7 @@ mod scenarios;
 mod servers;
 mod settle;
 pub(crate) mod setup;
+mod shards;
 pub(crate) mod shared;
 mod stalls;
 pub(crate) mod stop;

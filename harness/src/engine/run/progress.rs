@@ -211,7 +211,7 @@ fn tick(shared: &Shared) {
             (last_count, last_time) = (all, now);
             status.counts = vec![
                 format!("ok {ok}"),
-                format!("failed {fail}"),
+                format!("failed {}", fail.saturating_sub(recorder.declined())),
                 format!("unknown {info}"),
                 format!("{rate:.0} ops/s"),
             ];

@@ -53,7 +53,14 @@ pub(super) async fn new_primary(cluster: &Cluster, before: &BTreeSet<Claim>) -> 
 /// Fills in the nodes or links of a fault. They are empty if no node matches.
 pub(super) async fn resolve(cluster: &Cluster, step: &Step, fault: Fault) -> Fault {
     let isolated = step.among.as_ref().and_then(|place| place.isolated);
+    let fronts = cluster.adapter().inspection().fronts();
     match fault {
+        // The connections of the clients reach the primary only through these.
+        Fault::Network { nodes: None, .. }
+            if !fronts.is_empty() && fault.selector() == Some(NodeSelector::Primaries) =>
+        {
+            fault.on(fronts)
+        }
         Fault::Partition { kind, grudge: None } if let Some(selector) = isolated => {
             let selected = select(cluster, step, selector).await;
             Fault::Partition { kind, grudge: Some(cut_off(&selected, cluster.names())) }

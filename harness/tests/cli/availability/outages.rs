@@ -313,3 +313,25 @@ fn a_standby_does_not_stretch_an_outage_over_the_refusals_around_it() {
     });
     run.check().assert_kept();
 }
+
+#[test]
+fn a_rare_operation_that_fails_as_often_as_the_others_has_no_outage() {
+    let run = |do_others_fail: bool| {
+        let rare = five_seconds()
+            .changing_by(|it| if it.time > 1000 && it.time % 2000 < 200 { "cas" } else { "write" });
+        rare.load(move |it| match it.time {
+            10_000..19_000 if !it.is_read && it.client < 2 && it.time % 2000 < 200 => FAIL,
+            10_000..19_000 if do_others_fail && it.time % 1000 < 700 => FAIL,
+            _ => OK,
+        })
+    };
+    run(true).check().assert_kept();
+    run(false).check().assert_broken(ANOMALY);
+}
+
+#[test]
+fn requests_that_fail_long_after_a_healing_prove_no_outage_beyond_it() {
+    let run =
+        five_seconds().load(|it| if (10_000..13_000).contains(&it.time) { Answer::Fail(6000) } else { OK });
+    run.fault("kill", 10_000..13_000, json!({"nodes": ["db-1"]})).check().assert_unproven();
+}

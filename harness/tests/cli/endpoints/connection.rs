@@ -162,7 +162,10 @@ fn tls_mistakes_are_named() {
         &format!("redis --endpoint rediss://{} --opt tls-ca={}", secure.address(), other.ca),
         "tls-ca=FILE",
     );
-    refused(&format!("redis --endpoint rediss://localhost:{} {ca}", secure.port.number), "host name");
+    refused(
+        &format!("redis --endpoint rediss://localhost:{} {ca}", secure.port.number),
+        "is for 127.0.0.1, not for localhost",
+    );
     refused(&format!("redis --endpoint rediss://{} {ca}", secure.address()), "--opt tls-cert");
     // A plain Redis may stay silent, so this run keeps the default timeout.
     let ended = finish(TestDir::new().run(&format!("redis --endpoint rediss://{} {ca}", plain.address())));
@@ -218,4 +221,61 @@ fn file_of_options_works_in_runs_and_suites() {
         .without_violation();
     suite(&format!("'{url}/x'")).with_code(254);
     suite(&format!("'{url} \"'")).with_code(254);
+}
+
+#[test]
+fn a_certificate_can_be_pinned_or_have_another_name_and_is_still_verified() {
+    let (own, expired, signed) =
+        (Certificates::self_signed(4000), Certificates::self_signed(2001), Certificates::new());
+    for (files, options, refusal) in [
+        (&own, own.server.clone(), None),
+        (&own, expired.server.clone(), Some("is self-signed")),
+        (&expired, expired.server.clone(), Some("days ago")),
+        (&signed, signed.server.clone(), None),
+        (&signed, format!("{} --opt tls-name=127.0.0.1", signed.ca), None),
+        (&signed, format!("{} --opt tls-name=db", signed.ca), Some("not for db")),
+        (&signed, format!("{} --opt tls-name=db:1", signed.ca), Some("without a port")),
+    ] {
+        let Some(redis) = Redis::start_tls(SYSTEM, files, &["--tls-auth-clients", "no"]) else { return };
+        let args =
+            format!("redis --endpoint rediss://localhost:{} --opt tls-ca={options}", redis.port.number);
+        match refusal {
+            Some(text) => refused(&args, text),
+            None => drop(served(&TestDir::new(), &args, &[])),
+        }
+    }
+}
+
+#[test]
+fn the_words_of_other_tools_get_ours() {
+    for (theirs, ours) in [
+        ("--nemesis kill", "use --faults"),
+        ("--duration 5", "use --time-limit"),
+        ("--host db", "use --endpoint HOST:PORT"),
+        ("--password=hunter2", "use --opt password"),
+        ("--test-count 5", "stormglass suite"),
+        ("-f clock-skew", "did you mean `clock`"),
+        ("-f skew", "did you mean `clock`"),
+    ] {
+        refused(&format!("raft-kv {theirs}"), ours);
+    }
+}
+
+#[test]
+fn a_bare_list_fits_two_screens_and_a_target_lists_its_login() {
+    let mut list = stormglass(["list"]);
+    list.env("COLUMNS", "80");
+    assert!(finish(list).with_code(0).stdout.lines().count() < 48);
+    assert!(finish(stormglass(["list", "targets", "redis"])).stdout.contains("--opt password"));
+}
+
+#[test]
+fn a_report_opens_in_the_users_browser() {
+    let dir = TestDir::new();
+    served(&dir, "raft-kv --backend simulated -f none", &[]);
+    for (browser, code, text) in [("echo opened", 0, "opened /"), ("false", 254, "report.html")] {
+        let mut report = stormglass(["report", "--open", dir.latest().to_str().unwrap()]);
+        report.env("BROWSER", browser);
+        assert!(finish(report).with_code(code).stdout.contains(text));
+    }
 }

@@ -35,7 +35,7 @@ fn assert_all_served(dir: &TestDir) {
 
 /// Waits for `count` further successful operations.
 #[track_caller]
-fn await_successes(run: &mut Running, dir: &TestDir, count: usize) {
+pub fn await_successes(run: &mut Running, dir: &TestDir, count: usize) {
     let successes = || dir.history().into_iter().filter(is_ok).count();
     let before = successes();
     run.await_some("successful operations", |_| (successes() >= before + count).then_some(()));
@@ -233,7 +233,7 @@ fn etcd_members_are_discovered_and_may_be_dead() {
     let forwarded = Forwarder::to(all[0].clone());
     uses(
         &format!("etcd --endpoint http://{}", forwarded.address()),
-        [forwarded.address(), all[1].clone(), all[2].clone()],
+        [forwarded.address()].into_iter().chain(all.clone()),
     );
     uses(&format!("etcd --endpoint {} --opt discover=false", all[0]), all[..1].to_vec());
     // This one announces the address of an unrelated member.

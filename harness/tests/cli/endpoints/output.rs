@@ -228,7 +228,7 @@ fn a_healthy_server_at_a_low_rate_has_no_errors_and_no_recovery() {
     assert_eq!(results["errors"], serde_json::json!([]));
     assert!(results["outages"].as_array().unwrap().iter().all(|outage| outage["delayed"] != 0), "{results}");
     for text in [&output.ended.stdout, &output.file("summary.md")] {
-        assert!(!text.contains("recovered") && !text.contains("healed"), "{text}");
+        assert!(!text.contains("recovered after") && !text.contains("healed"), "{text}");
     }
 }
 

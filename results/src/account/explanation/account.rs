@@ -106,7 +106,9 @@ fn explain(record: &Record<'_>, failure: &Failure, of_run: &Explanation) -> Expl
         _ => reported::explain(record, failure),
     };
     waits::amend(record, &mut own);
-    let is_same = own.anomaly == of_run.anomaly && own.time == of_run.time;
+    let is_same = own.anomaly == of_run.anomaly
+        && own.time == of_run.time
+        && (own.sentence == of_run.sentence || !failure.is_of_scenario());
     if failure.kind.is_violation() && is_same && !of_run.has_two_failures {
         // Only the run's explanation has read the logs and the messages.
         return Explanation { title: own.title, ..of_run.clone() };

@@ -188,7 +188,11 @@ pub(super) fn label(record: &Record<'_>, attempt: &Attempt) -> String {
     let nodes = affected(record, attempt, 2 * MAX_NODES).map(|nodes| format!(": {nodes}{verb}"));
     let doubt = if attempt.outcome == Outcome::Indeterminate { " (indeterminate)" } else { "" };
     let call = CaughtCall::of(attempt).map(|call| format!(", {}", visible(&call.to_string())));
-    record.shown(&format!("{}{}{doubt}", kind(attempt), nodes.unwrap_or_default()))
+    let change = Some(attempt.clock_change())
+        .filter(|it| !it.is_empty())
+        .map(|it| format!(",{it}"))
+        .unwrap_or_default();
+    record.shown(&format!("{}{}{change}{doubt}", kind(attempt), nodes.unwrap_or_default()))
         + &call.unwrap_or_default()
 }
 

@@ -22,6 +22,7 @@ use crate::record::nemesis::Crash;
 use crate::record::nemesis::events::{ProofEvent, phase};
 use crate::record::run_results::RunResults;
 use crate::record::start_failure::StartFailure;
+use crate::record::topology::ConnectionsEvent;
 use crate::text::colors::without_colors;
 use crate::text::stack_trace::abridged;
 use crate::text::words::{clean, duration, later_failure, moment, sentence};
@@ -246,7 +247,12 @@ fn still_unavailable(record: &Record<'_>) -> Explanation {
             then: None,
         },
         None => {
-            let then = "look at the errors. If the system only needs more time, raise --recovery-limit";
+            let then = match ConnectionsEvent::of(record.log).fronts.is_empty() {
+                true => "look at the errors. If the system only needs more time, raise --recovery-limit",
+                false => {
+                    "check where the balancer or proxy leads, also for connections that were open before"
+                }
+            };
             LogStep { nodes: Vec::new(), part: since, then: Some(then.to_owned()) }
         }
     };

@@ -8,6 +8,7 @@ use checkers::{EventType, History, OpStatus, Operation};
 use crate::account::contrast::Contrast;
 use crate::record::addresses::Addresses;
 use crate::record::deployment::{Deployment, deployment_of};
+use crate::record::evidence::granted_by;
 use crate::record::evidence::quoted;
 use crate::record::lanes::Clients;
 use crate::record::nemesis::NemesisLog;
@@ -101,7 +102,8 @@ impl<'a> Record<'a> {
 
     /// Returns a phrase such as ` from n4`, or nothing if the node is unknown.
     pub(super) fn via(&self, preposition: &str, operation: &QuotedOperation) -> String {
-        self.node(operation).map(|node| format!(" {preposition} {node}")).unwrap_or_default()
+        let nodes = self.node(operation).or_else(|| Some(self.shown(&granted_by(operation)?)));
+        nodes.map(|node| format!(" {preposition} {node}")).unwrap_or_default()
     }
 
     /// Prepares a short text with node names for display.

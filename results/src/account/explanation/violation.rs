@@ -10,11 +10,13 @@ use super::record::Record;
 use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, sentences};
 use crate::account::contrast::Contrast;
 use crate::account::log_step::LogStep;
+use crate::judgement::headline::roles::found;
 use crate::judgement::headline::roles::{Roles, Shape};
 use crate::judgement::headline::strongest;
 use crate::record::check_results::CheckerResult;
 use crate::record::evidence::{anomaly, quoted};
 use crate::record::limits::HIGH_LATENCY;
+use crate::record::topology::ShardsEvent;
 use crate::text::words::{clean, distinct, list, name, sentence, value};
 
 const MAX_OPERATIONS: usize = 8;
@@ -66,7 +68,16 @@ pub(super) fn explain<'a>(
             &format!(" In between, client {} sent a release at {when}, which succeeded.", record.client(it));
     }
     let released = release.as_ref().map(|_| "after a release by another client".to_owned());
-    let mut title = kind_title(result, evidence, roles.shape);
+    // The node that has confirmed a value cannot lag behind it.
+    let nodes = [roles.contradicts, roles.reveals].map(|it| record.node(it?));
+    let is_same_node = nodes[0].is_some() && nodes[0] == nodes[1];
+    let is_absent =
+        anomaly(evidence) == "stale-read" && roles.reveals.and_then(found).is_some_and(Value::is_nil);
+    let mut title = if is_absent && is_same_node {
+        "Missing value".to_owned()
+    } else {
+        kind_title(result, evidence, roles.shape)
+    };
     // These titles end with the word `element`.
     let names_element = match anomaly_name(anomaly(evidence)) {
         "lost" => matches!(roles.shape, Shape::NotInSet(_) | Shape::NotInQueue(_)),
@@ -81,7 +92,11 @@ pub(super) fn explain<'a>(
     } else if let Some(element) = element.as_ref().filter(|_| names_element) {
         title += &format!(" {element}");
     }
-    title += &on_keys(evidence, result.particulars_at(index).set);
+    let group = case.key.as_deref().filter(|key| model::key_group::of_key(key) == Some(key));
+    title += &match group.zip(ShardsEvent::at(record.log, case.time.unwrap_or(u64::MAX))) {
+        Some((group, shards)) => format!(" on {}", record.shown(&shards.describe(group))),
+        None => on_keys(evidence, result.particulars_at(index).set),
+    };
     // The faults around one slow operation need not explain a percentile.
     let fault_phrase = || faults.phrase(record).filter(|_| anomaly(evidence) != HIGH_LATENCY);
     title.extend(cause.or(released).or_else(fault_phrase).map(|cause| format!(", {cause}")));
@@ -106,6 +121,12 @@ pub(super) fn explain<'a>(
         ..general
     };
     explanation.advise_on(record, evidence, roles, &faults, interval);
+    if let Some(step) =
+        explanation.log_step.take_if(|_| is_absent && is_same_node && !record.plan.endpoints.is_empty())
+    {
+        let then = "check whether it was flushed, or restarted without its data".to_owned();
+        explanation.advise_reading(LogStep { then: Some(then), ..step });
+    }
     // The node that took the submission knows less about an attempt than its worker.
     if let Some(step) = explanation.log_step.take_if(|_| !workers.is_empty()) {
         explanation.advise_reading(LogStep { nodes: workers, ..step });

@@ -19,7 +19,11 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
     let has_jobs = record.results.checker("jobs").is_some();
     let names_part = record.log.first::<StuckPartEvent>().is_some();
     let has_only_servers = record.deployment.is_some() && record.plan.roles.iter().all(|role| !role.is_own);
-    let longer_wait = if has_only_servers { LONGER_WAIT_FOR_SERVERS } else { LONGER_WAIT };
+    let longer_wait = if has_only_servers || !record.plan.endpoints.is_empty() {
+        LONGER_WAIT_FOR_SERVERS
+    } else {
+        LONGER_WAIT
+    };
     match explanation.outcome {
         Outcome::Violation if rests_on(&wait, record, explanation) => explanation.notes.push(format!(
             "Data that arrives later would change this result: the run {} for {:.1} s, and nothing arrived in \

@@ -8,6 +8,7 @@ mod events;
 mod liars;
 mod outages;
 mod servers;
+mod strips;
 mod unexplained;
 
 use std::borrow::Cow;
@@ -43,6 +44,7 @@ use crate::record::deployment::{Deployment, deployment_of};
 use crate::record::exit_code;
 use crate::record::failure_events::BrokenInvariantEvent;
 use crate::record::lanes::Clients;
+use crate::record::measurements::LIMITS;
 use crate::record::messages::Journal;
 use crate::record::nemesis::events::{FromValue, TeardownFailureEvent, WallClockEvent, WarningEvent};
 use crate::record::nemesis::{Attempt, NemesisLog, Outcome};
@@ -50,6 +52,8 @@ use crate::record::run_results::RunResults;
 use crate::record::server_events::Observed;
 use crate::record::store::timestamp;
 use crate::record::stored_plan::TimeoutScope;
+use crate::record::topology::{ConnectionsEvent, ShardsEvent};
+use crate::record::upgrade::contention::is_contention;
 use crate::text::words::{clean, moment};
 pub(crate) use errors::ErrorCount;
 pub(crate) use events::Event;
@@ -79,6 +83,11 @@ pub struct Overview {
     pub(crate) server_events: Vec<Event>,
     pub(crate) outages: Vec<Outage>,
     pub(crate) outages_omitted: usize,
+    #[serde(skip)]
+    pub(crate) strips: Option<strips::Strips>,
+    /// The operations with the outcome `fail` that the system has answered by its rules.
+    #[serde(skip)]
+    pub(crate) refused: usize,
     /// The p99 latency of a real run's load, with its slow failures and the requests that were due.
     pub(crate) due_p99_ms: Option<f64>,
     /// The exits and the errors in logs.
@@ -147,6 +156,7 @@ impl Overview {
             outage.name_events(&outside, &addresses);
         }
         let unexplained = unexplained::count(&observations, &outages, &log);
+        warnings.extend(keys_behind_front(results, &log, &outages));
         let outages_omitted = outages.len().saturating_sub(MAX_OUTAGES);
         cold::sort_by_key(&mut outages, |outage| std::cmp::Reverse(outage.to - outage.from));
         outages.truncate(MAX_OUTAGES);
@@ -179,6 +189,14 @@ impl Overview {
             server_events: events::describe(&outside, &addresses, clock),
             outages,
             outages_omitted,
+            strips: strips::Strips::of(&service, &addresses),
+            refused: history
+                .events()
+                .filter(|it| {
+                    is_contention(it.event_type, it.extra)
+                        || model::answer::is_mismatch_of_own_store(it.extra)
+                })
+                .count(),
             due_p99_ms: due_p99_ms(&service),
             observations,
             unexplained,
@@ -232,6 +250,13 @@ impl Overview {
         }
         overview.explanation.avoid_empty_logs(dir);
         Overview { messages: Some(Arc::new((journal, cause))), ..overview }
+    }
+
+    /// Returns the overview for pages that are about one of the run's failures.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn led_by(&self, explanation: &Explanation) -> Self {
+        Overview { explanation: explanation.clone(), ..self.clone() }
     }
 
     /// Returns the result in plain words.
@@ -289,6 +314,18 @@ pub fn clarify(results: &mut RunResults, history: &History, log: &NemesisLog) {
             service.details.insert(MAIN_ERROR.to_owned(), first.error.as_str().into());
         }
     }
+}
+
+/// The removal of the keys cannot reach a server that only a front has known.
+fn keys_behind_front(results: &RunResults, log: &NemesisLog, outages: &[Outage]) -> Option<String> {
+    ConnectionsEvent::of(log).fronts.first().filter(|_| results.plan().target == "redis")?;
+    let may_have_ejected = !outages.is_empty() && ShardsEvent::at(log, u64::MAX).is_some();
+    let has_wrong_data = results.headline.as_ref().is_some_and(|it| it.checker != LIMITS);
+    (may_have_ejected || has_wrong_data).then(|| {
+        "keys of the run may remain on a server to which the balancer or proxy no longer leads; remove them with \
+         `stormglass clean redis --endpoint SERVER --run DIRECTORY`"
+            .to_owned()
+    })
 }
 
 fn due_p99_ms(service: &ServiceRecord<'_>) -> Option<f64> {

@@ -14,7 +14,7 @@ use crate::judgement::observation::{Excuse, ExcuseRule};
 use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::outages;
 use crate::judgement::service::outages::Outage as Found;
-use crate::judgement::service::{DELAYED, Kind, Part, Request, ServiceRecord, success_times};
+use crate::judgement::service::{DELAYED, Kind, Part, Place, Request, ServiceRecord, success_times};
 use crate::record::addresses::Addresses;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::active::active_faults;
@@ -47,6 +47,9 @@ pub(crate) struct Outage {
     operations: String,
     /// The only affected server, by address if it has one.
     server: Option<String>,
+    /// The only affected shard, or `new connections`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    place: Option<String>,
     failed: usize,
     delayed: usize,
     /// The number of other operations that were served meanwhile.
@@ -85,7 +88,10 @@ impl Outage {
     /// Returns a phrase such as `writes on db1:6379`.
     pub(crate) fn affected(&self) -> String {
         let operations = if self.operations == "all" { "all operations" } else { &self.operations };
-        self.server.as_ref().map_or(operations.to_owned(), |server| format!("{operations} on {server}"))
+        self.place
+            .as_ref()
+            .or(self.server.as_ref())
+            .map_or(operations.to_owned(), |server| format!("{operations} on {server}"))
     }
 
     pub(crate) fn length(&self) -> String {
@@ -100,6 +106,9 @@ impl Outage {
 
     /// Returns a phrase such as `12 failed, 40 others served`.
     pub(crate) fn counts(&self) -> String {
+        if self.failed + self.delayed == 0 {
+            return "slow answers".to_owned();
+        }
         let served = if self.served == 1 { "other served" } else { "others served" };
         let counts = [(self.failed, "failed"), (self.delayed, "delayed"), (self.served, served)];
         let counts = counts.iter().filter(|(count, _)| *count > 0);
@@ -116,10 +125,15 @@ fn parts<'h>(record: &ServiceRecord<'h>) -> Vec<Part<'h>> {
     let nodes: BTreeSet<_> = problems().filter_map(Request::node).collect();
     let names: BTreeSet<_> = problems().map(|it| it.f.as_str()).collect();
     let nodes = [None].into_iter().chain(nodes.into_iter().take(MAX_NODES_OR_NAMES).map(Some));
-    let by_node =
-        nodes.flat_map(|node| [Kind::Any, Kind::Change, Kind::Read].map(|kind| Part { node, kind, f: None }));
+    let by_node = nodes.flat_map(|node| {
+        [Kind::Any, Kind::Change, Kind::Read].map(|kind| Part { node, kind, ..Part::default() })
+    });
     let by_name = names.into_iter().take(MAX_NODES_OR_NAMES).map(|f| Part { f: Some(f), ..Part::default() });
-    by_node.chain(by_name).collect()
+    let (whole, at_nodes): (Vec<_>, Vec<_>) = by_node.partition(|part| part.node.is_none());
+    // A shard outlives its node. New connections fail with the only node that they have.
+    let (shards, connections): (Vec<_>, Vec<_>) =
+        record.places().into_iter().partition(|it| it.place != Some(Place::NewConnections));
+    [whole, shards, at_nodes, connections, by_name.collect()].concat()
 }
 
 /// Returns whether these requests of an outage are enough to list it.
@@ -138,7 +152,7 @@ fn is_too_wide(part: Part<'_>, found: &Found<'_>) -> bool {
     let is_of_some_nodes = is_uniform(found, Request::node) || spares_neighbors(found, Request::node);
     let is_one_name = is_uniform(found, |it| it.f) && spares_neighbors(found, |it| it.f);
     part.f.is_none()
-        && (part.node.is_none() && has_nodes && is_of_some_nodes
+        && (part.node.is_none() && !part.is_place() && has_nodes && is_of_some_nodes
             || part.kind == Kind::Any && is_of_one_kind(found)
             || is_one_name && found.requests.iter().all(|it| it.latency() < MARGIN))
 }
@@ -199,6 +213,10 @@ pub(super) fn find<'h>(
             if is_longest || is_enough(part, found, &unexplained) {
                 intervals.insert(found.from, found.to);
                 let mut outage = describe(part, found, &successes, log, addresses, clock);
+                if let Some(place) = record.name_of_place(part, found.from) {
+                    outage.place = Some(addresses.replace(&place));
+                    outage.server = found.before.and_then(Request::node).map(|node| addresses.replace(node));
+                }
                 outage.ongoing &= position + 1 == all.len();
                 outages.push(outage);
             }
@@ -239,6 +257,7 @@ fn describe(
         ongoing: after.is_none() && !has_moved,
         operations: operations.to_owned(),
         server: part.node.map(|node| addresses.replace(node)),
+        place: None,
         failed,
         delayed: requests.iter().filter(|it| it.is_served() && it.latency() >= DELAYED).count(),
         served,

@@ -73,17 +73,20 @@ pub(crate) fn share_of_keys<'h>(
     plan: &StoredPlan,
 ) -> Option<(usize, usize)> {
     let start = start(log).filter(|_| has_many_keys(plan) && plan.workload_definition.is_none())?;
-    let mut is_read: FastMap<&[u8], bool> = FastMap::default();
+    let mut is_read: FastMap<(Option<&str>, &[u8]), bool> = FastMap::default();
     for operation in history.operations().filter(|operation| operation.status() == OpStatus::Ok) {
         let request = operation.invocation;
-        let mut note = |key: ValueRef<'h>, is_write: bool| match is_read.get_mut(key.as_bytes()) {
+        let grouped = request.value.as_pair().filter(|_| request.f == "txn");
+        let grouped = grouped.and_then(|(group, steps)| Some((group.as_str()?, steps)));
+        let (group, value) = grouped.map_or((None, request.value), |(group, steps)| (Some(group), steps));
+        let mut note = |key: ValueRef<'h>, is_write: bool| match is_read.get_mut(&(group, key.as_bytes())) {
             Some(is_read) => *is_read |= operation.call > start,
-            None if is_write => _ = is_read.insert(key.as_bytes(), false),
+            None if is_write => _ = is_read.insert((group, key.as_bytes()), false),
             None => {}
         };
         match (request.f.as_str(), request.value.as_pair()) {
             ("txn", _) => {
-                let steps = request.value.as_list().into_iter().flatten().filter_map(ValueRef::as_triple);
+                let steps = value.as_list().into_iter().flatten().filter_map(ValueRef::as_triple);
                 steps.for_each(|(kind, key, _)| note(key, kind.as_str() != Some("r")));
             }
             (f @ ("read" | "write" | "cas"), Some((key, _))) => note(key, f != "read"),

@@ -4,6 +4,7 @@
 use std::borrow::Borrow;
 
 use checkers::{History, Value};
+use model::key_group::content;
 
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::OperationsEvent;
@@ -38,7 +39,7 @@ impl ProgressMeasure {
     /// Returns whether an `ok` with this result counts as progress.
     pub fn is_progress<V: Borrow<Value>>(self, f: &str, answer: impl Fn() -> V) -> bool {
         match f {
-            "dequeue" => !answer().borrow().is_nil(),
+            "dequeue" => !content(answer().borrow()).is_nil(),
             "leader" => answer().borrow().get("leader").is_some_and(|leader| !leader.is_nil()),
             _ => self.is_attempt(f, answer),
         }
@@ -50,7 +51,7 @@ impl ProgressMeasure {
         match (self, f) {
             (ProgressMeasure::Grants, _) => matches!(f, "acquire" | "renew"),
             (_, "read" | "final-read" | "watch") => false,
-            (_, "txn") => request().borrow().as_list().is_some_and(|steps| steps.iter().any(writes)),
+            (_, "txn") => content(request().borrow()).as_list().is_some_and(|steps| steps.iter().any(writes)),
             _ => true,
         }
     }

@@ -8,8 +8,10 @@
 //! | `guesses` | the errors that look like an application's usual refusals |
 //! | `standbys` | the refusals of a node in whose place another served |
 //! | `outages`, `pauses` | the outages of a part, each with two bounds. Limits, the summary and the metrics read them |
+//! | `places` | the shards and the new connections, which no other part can stand in for |
 //! | `latency`, `unsent` | the percentiles of the latencies, with the requests that were due while every client waited |
 //! | `shares` | the share of successes of each part, before the faults and since. A run keeps it while it goes on |
+//! | `silent_shards` | the shards that take no change in the recovery |
 //! | `sample`, `assertions` | whether a share has changed, and whether assertions have stopped failing |
 //! | `stalls` | the time in which the harness itself did not run |
 //!
@@ -23,8 +25,10 @@ pub(crate) mod latency;
 pub(crate) mod measure;
 pub(crate) mod outages;
 mod pauses;
+mod places;
 pub(crate) mod sample;
 pub(crate) mod shares;
+mod silent_shards;
 pub(crate) mod stalls;
 mod standbys;
 pub(crate) mod unsent;
@@ -40,6 +44,7 @@ use checkers::{EventRef, EventType, Extra, History, Name};
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
 use crate::record::stored_plan::StoredPlan;
+use crate::record::topology::{ConnectionsEvent, ShardsEvent};
 use answers::{Class, Classifier};
 use measure::{ProgressMeasure, ProgressRules};
 
@@ -78,6 +83,17 @@ pub(crate) struct Part<'h> {
     pub(crate) kind: Kind,
     pub(crate) f: Option<&'h str>,
     pub(crate) node: Option<&'h str>,
+    pub(crate) place: Option<Place<'h>>,
+}
+
+/// What some of an application's requests cannot do without.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place<'h> {
+    /// A key group, or a key.
+    Shard(&'h str),
+    /// Stands for a hidden shard, whose single keys get too few requests.
+    FailingKeys,
+    NewConnections,
 }
 
 impl Part<'_> {
@@ -85,9 +101,18 @@ impl Part<'_> {
         Part { kind, ..Part::default() }
     }
 
+    pub(crate) fn is_place(&self) -> bool {
+        self.place.is_some()
+    }
+
     pub(crate) fn contains(&self, request: &Request<'_>) -> bool {
         request.kind.is_some_and(|kind| kind == self.kind || self.kind == Kind::Any)
             && self.f.is_none_or(|f| request.f.as_str() == f)
+            && self.place.is_none_or(|place| match place {
+                Place::Shard(shard) => request.shard == Some(shard),
+                Place::FailingKeys => request.has_failing_key,
+                Place::NewConnections => request.is_on_new_connection,
+            })
             && self.node.map_or(!request.is_sent_elsewhere, |node| request.node() == Some(node))
     }
 }
@@ -100,6 +125,10 @@ pub(crate) struct Request<'h> {
     pub(crate) client: u32,
     pub(crate) f: &'h Name,
     pub(crate) node: Option<&'h Name>,
+    pub(crate) shard: Option<&'h str>,
+    pub(crate) has_failing_key: bool,
+    /// Whether its client keeps connecting anew.
+    pub(crate) is_on_new_connection: bool,
     pub(crate) fields: Option<&'h Extra>,
     /// It has none if its success does not show that the service works.
     pub(crate) kind: Option<Kind>,
@@ -251,9 +280,12 @@ fn requests<'h>(
     rules: &ProgressRules,
 ) -> Vec<Request<'h>> {
     let signals = ClientSignals::of(log);
+    let shards = ShardsEvent::at(log, u64::MAX);
+    let renewing = ConnectionsEvent::of(log).renewing;
     let is_refusal = |end: &EventRef<'_>| end.event_type == EventType::Fail && answers::is_served(end);
     let refused: HashSet<&str> = history.events().filter(is_refusal).map(|it| it.f.as_str()).collect();
     let is_answer = |it: &EventRef<'_>| !it.process.is_nemesis() && answers::is_served(it);
+    let working: HashSet<&str> = history.events().filter(is_answer).map(|it| it.f.as_str()).collect();
     let first_answer = history.events().find(is_answer).map_or(0, |it| it.time);
     let clients = plan.concurrency.unwrap_or(u32::MAX).max(1);
     let mut classifier = Classifier::default();
@@ -261,7 +293,7 @@ fn requests<'h>(
     let exits_of_clients =
         Vec::from_iter(log.crashes.iter().filter(|it| it.is_of_client()).map(|it| it.time));
     let mut started = HashSet::new();
-    let mut all = Vec::new();
+    let mut all = Vec::with_capacity(history.len() / 2);
     for (position, call, end) in completed(history, rules.measure) {
         let Some(process) = call.process.number() else { continue };
         let f = call.f.as_str();
@@ -285,6 +317,8 @@ fn requests<'h>(
             false => may_start_program,
         };
         let is_blocking = rules.is_blocking(f);
+        // Such an operation has never reached the system.
+        let is_mistyped = !working.contains(f) && model::answer::mistake(&wording::text(end.extra)).is_some();
         // A client that never reports a held lock waits for it, until its timeout.
         let may_have_waited = is_blocking && !refused.contains(f) && to - call.time >= DELAYED;
         let is_free = may_include_start || is_blocking || f == "dequeue" || was_signalled;
@@ -293,8 +327,11 @@ fn requests<'h>(
             client: process % clients,
             f: call.f,
             node: end.node.filter(|_| plan.records_answering_node()),
+            shard: shards.as_ref().and_then(|it| Some(it.part_of(call.value.as_pair()?.0.as_str()?))),
+            is_on_new_connection: renewing.contains(&(process % clients)),
             fields: end.extra,
-            kind: kind(rules, &end, class, is_change).filter(|_| is_served || !may_have_waited),
+            kind: kind(rules, &end, class, is_change)
+                .filter(|_| is_served || !may_have_waited && !is_mistyped),
             from: call.time,
             to,
             class,
@@ -302,10 +339,14 @@ fn requests<'h>(
             is_blocking,
             is_sent_elsewhere: false,
             is_left_behind: false,
+            has_failing_key: false,
             includes_start,
         });
     }
     cold::sort_by_key(&mut all, |request| request.from);
+    if shards.is_some_and(|it| it.marking.is_none() || it.layout.primaries.is_empty()) {
+        places::mark_failing_keys(&mut all);
+    }
     let mut next_sent = BTreeMap::new();
     for request in all.iter_mut().rev() {
         request.is_left_behind =
@@ -317,8 +358,9 @@ fn requests<'h>(
 fn kind(rules: &ProgressRules, end: &EventRef<'_>, class: Class, is_change: bool) -> Option<Kind> {
     let f = end.f.as_str();
     if rules.measure != ProgressMeasure::Changes {
-        // A client that has lost its lock can release it without a server.
-        return (f != "release").then_some(Kind::Any);
+        // A client can release a lock without a server, and one that takes no change can still say that it is lost.
+        let is_lost = f == "renew" && class == Class::Refused;
+        return (f != "release" && !is_lost).then_some(Kind::Any);
     }
     let is_change = match class {
         Class::Refused => return Some(Kind::Any),

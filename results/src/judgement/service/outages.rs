@@ -26,6 +26,8 @@ const MAX_IDLE: u64 = 3 * SECOND;
 const IDLE_ON_ENDPOINTS: u64 = 5 * SECOND;
 /// At a low rate, this many requests in a row can go to a dead node by chance.
 const BY_CHANCE: usize = 20;
+/// Failures in a row that are more likely than this are no outage of their operation.
+const CHANCE: f64 = 0.001;
 /// The success that ends an outage has waited for its end if it took this many times as long as usual.
 const TIMES_USUAL: u64 = 4;
 
@@ -88,9 +90,11 @@ impl<'a> ServiceRecord<'a> {
             {
                 return;
             }
-            let waits = if part.node.is_some() { waits } else { self.without_stragglers(waits) };
+            let waits =
+                if part.node.is_some() || part.is_place() { waits } else { self.without_stragglers(waits) };
             let is_spared = match part.f {
-                Some(_) => self.has_unasked_node(waits),
+                _ if part.is_place() => false,
+                Some(_) => self.has_unasked_node(waits) || self.fails_like_others(waits),
                 None => self.spares_a_node(&requests, waits, *nodes),
             };
             let Some(first) = waits.first().filter(|_| !is_spared) else { return };
@@ -121,14 +125,18 @@ impl<'a> ServiceRecord<'a> {
                 // A rare operation can fail in two faults, and not be sent between them.
                 let at_most = if part.f.is_some() { until(busy) - busy[0].from } else { whole };
                 let bridged = if busy.len() < MIN_TO_BRIDGE { idle.min(scale / SHORT_PART) } else { idle };
-                outages.extend(split(busy, bridged, &pauses).into_iter().map(|waits| Outage {
-                    from: waits[0].from,
-                    to: observed(waits),
-                    until: until(waits).min(pauses.next_success(observed(waits))),
-                    at_most,
-                    requests: waits.iter().map(|wait| wait.request).collect(),
-                    before,
-                    after,
+                outages.extend(split(busy, bridged, &pauses).into_iter().map(|waits| {
+                    Outage {
+                        from: waits[0].from,
+                        to: observed(waits)
+                            .min(pauses.proven_until(waits.iter().map(|it| it.request)))
+                            .max(waits[0].from),
+                        until: until(waits).min(pauses.next_success(observed(waits))),
+                        at_most,
+                        requests: waits.iter().map(|wait| wait.request).collect(),
+                        before,
+                        after,
+                    }
                 }));
             }
         });
@@ -207,6 +215,28 @@ impl<'a> ServiceRecord<'a> {
         let stuck_since = stuck_since.min(first.request.from);
         let mut beside_them = recent.iter().filter(|it| it.from >= stuck_since && it.to <= first.from);
         beside_them.any(|request| request.is_served() && !is_stuck(request))
+    }
+
+    /// Returns whether these requests of one operation were only unlucky, because the operations that worked
+    /// meanwhile often failed too. An outage of them all shows in a wider part.
+    fn fails_like_others(&self, waits: &[Wait<'_>]) -> bool {
+        let Some(first) = waits.first() else { return false };
+        let all = self.requests();
+        let until = |time: u64| all.partition_point(|request| request.from < time);
+        let meanwhile = &all[until(first.from)..until(end_of(waits).max(first.from))];
+        let is_success = |it: &Request<'_>| it.is_served() && it.f != first.request.f;
+        let Some((from, to)) =
+            meanwhile.iter().position(is_success).zip(meanwhile.iter().rposition(is_success))
+        else {
+            return false;
+        };
+        let working: BTreeSet<_> =
+            meanwhile.iter().filter(|it| is_success(it)).map(|it| it.f.as_str()).collect();
+        let others = || {
+            meanwhile[from..=to].iter().filter(|it| working.contains(it.f.as_str()) && !it.is_sent_elsewhere)
+        };
+        let share = others().filter(|it| !it.is_served()).count() as f64 / others().count() as f64;
+        share.powf(waits.len() as f64) > CHANCE
     }
 
     /// Returns whether a node that got none of these requests served others of their kind meanwhile.

@@ -1,6 +1,6 @@
 //! Decides whether failures of one part prove an outage in a pause between them in which other requests succeeded.
 
-use super::{Part, ServiceRecord, success_times};
+use super::{Kind, Part, Request, ServiceRecord, success_times};
 
 /// What happened beside the requests of one part, at its node. All times are in order.
 pub(super) struct Pauses {
@@ -16,7 +16,7 @@ pub(super) struct Pauses {
 
 impl Pauses {
     pub(super) fn of(record: &ServiceRecord<'_>, part: Part<'_>, short: u64) -> Self {
-        let mut others = record.of_part(Part { node: part.node, ..Part::default() });
+        let mut others = record.of_part(Part { kind: Kind::Any, f: None, ..part });
         others.retain(|request| !part.contains(request));
         let failures = others.iter().filter(|it| !it.is_served() || it.latency() > short);
         let healings = record.log.attempts.iter().filter_map(|attempt| attempt.heal.as_ref());
@@ -40,6 +40,20 @@ impl Pauses {
         }
         let is_only_this_kind = self.have_others_worked_at(from) || self.have_others_worked_at(to);
         !is_only_this_kind || has_time_in(&self.healings, from, to)
+    }
+
+    /// Returns until when these requests show that a new one would not have been served either. One that has met a
+    /// fault can fail long after its healing, and one that has started a client program has waited for that.
+    pub(super) fn proven_until<'r>(&self, requests: impl Iterator<Item = &'r Request<'r>>) -> u64 {
+        let end = |request: &Request<'_>| {
+            let healed = self.healings[..self.healings.partition_point(|it| *it < request.to)].last();
+            match healed.filter(|healed| **healed > request.from) {
+                _ if request.is_served() => request.to,
+                _ if !request.is_timed => request.from,
+                healed => healed.copied().unwrap_or(request.to),
+            }
+        };
+        requests.map(end).max().unwrap_or(0)
     }
 
     /// Returns when another operation first succeeded at this time or later.

@@ -11,6 +11,7 @@ use checkers::{Event, EventType, Extra, Name};
 use super::answers::{Class, Classifier};
 use super::assertions::{Assertions, INTERVALS};
 use super::measure::{ProgressMeasure, ProgressRules};
+use super::silent_shards::SilentShards;
 use super::wording::{self, Wording, is_from_server};
 use super::{DELAYED, SECOND};
 use crate::record::longer_wait::LongerWaitEvent;
@@ -18,6 +19,7 @@ use crate::record::nemesis::events::{
     Action, BrokenRuleEvent, FaultEvent, FromValue, Payload, PhaseEvent, phase,
 };
 use crate::record::recovery_wait::{Counts, PartSeen, Sighting};
+use crate::record::topology::{self, ShardsEvent};
 use crate::text::shorten;
 
 /// So many of the latest answers are kept for each operation at each address.
@@ -87,6 +89,7 @@ pub struct Shares {
     /// The longest time for which an operation can wait, in ns.
     op_timeout: u64,
     cells: BTreeMap<(Name, Side), Cell>,
+    shards: SilentShards,
     classifier: Classifier,
     /// The unmarked errors from before the first fault.
     usual: HashSet<Wording>,
@@ -121,6 +124,7 @@ impl Shares {
             clients: clients.max(1),
             op_timeout,
             cells: BTreeMap::new(),
+            shards: SilentShards::default(),
             classifier: Classifier::default(),
             usual: HashSet::new(),
             of_failures: HashSet::new(),
@@ -179,9 +183,12 @@ impl Shares {
                 phase::RECOVERY => {
                     self.end_baseline(event.time);
                     self.in_force.clear();
+                    self.shards.is_recovering = true;
                 }
                 _ => {}
             }
+        } else if event.f == *ShardsEvent::NAME {
+            self.shards.layout = topology::read(&event.value);
         } else if event.f == *LongerWaitEvent::NAME {
             self.resumed_at = event.time;
         } else if event.f == *BrokenRuleEvent::NAME {
@@ -290,6 +297,9 @@ impl Shares {
         if class == Class::Served {
             self.note_success(event, is_change);
         }
+        if is_change {
+            self.shards.note(event, sighting);
+        }
         let key = (event.f.clone(), (client % self.addresses.len().max(1), is_change));
         if self.cells.len() >= MAX_CELLS && !self.cells.contains_key(&key) {
             return;
@@ -392,11 +402,6 @@ impl Shares {
         for name in self.cells.keys().map(|(f, _)| f).collect::<BTreeSet<_>>() {
             parts.push(PartSeen { operation: Some(name.to_string()), ..see(&|f, _| f == name) });
         }
-        for (index, name) in self.addresses.iter().enumerate().filter(|_| self.addresses.len() > 1) {
-            if sides.contains(&(index, false)) && sides.contains(&(index, true)) {
-                parts.push(PartSeen { address: Some(name.clone()), ..see(&|_, (other, _)| other == index) });
-            }
-        }
         for side @ (address, is_change) in sides.iter().copied() {
             let address = self.addresses.get(address).filter(|_| self.addresses.len() > 1).cloned();
             parts.push(PartSeen { address, changes: Some(is_change), ..see(&|_, other| other == side) });
@@ -408,6 +413,13 @@ impl Shares {
                 parts.push(PartSeen { operation, address, ..self.see(&[cell], now) });
             }
         }
+        // A whole address is named only if its narrower parts have too few requests.
+        for (index, name) in self.addresses.iter().enumerate().filter(|_| self.addresses.len() > 1) {
+            if sides.contains(&(index, false)) && sides.contains(&(index, true)) {
+                parts.push(PartSeen { address: Some(name.clone()), ..see(&|_, (other, _)| other == index) });
+            }
+        }
+        parts.extend(self.shards.part());
         let service_before_faults = parts[0].before_faults;
         parts.into_iter().map(|part| PartSeen { service_before_faults, ..part }).collect()
     }

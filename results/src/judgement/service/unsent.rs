@@ -6,6 +6,7 @@
 use checkers::internal::cold;
 
 use super::{Request, SECOND, ServiceRecord};
+use crate::record::topology::ShardsEvent;
 
 /// Answers arrive together if they are at most this part of their wait apart.
 const TOGETHER: u64 = 50;
@@ -37,6 +38,8 @@ struct Freeze {
     /// When the server answered again.
     answered: u64,
     witness: usize,
+    /// Whether all clients waited for one shard.
+    is_of_shard: bool,
 }
 
 /// `sent` are the requests of the load, in order.
@@ -50,9 +53,13 @@ pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freeze
     // A workload or too few clients can keep the load below its rate.
     let usual_interval = span.saturating_sub(frozen) / sent.len().max(1) as u64;
     let interval = usual_interval.max((SECOND as f64 / rate) as u64).max(1);
+    let shards =
+        ShardsEvent::at(record.log, u64::MAX).map_or(1, |it| it.layout.primaries.len().max(1) as u64);
     let mut unsent = Vec::new();
     let mut add = |freeze: &Freeze, interval: u64, counted: &[Freeze]| {
-        let Freeze { from, to, answered, witness } = *freeze;
+        let Freeze { from, to, answered, witness, is_of_shard } = *freeze;
+        // The other shards would have answered their requests.
+        let interval = interval.saturating_mul(if is_of_shard { shards } else { 1 });
         let is_counted = |due: &u64| {
             counted.get(counted.partition_point(|it| it.to <= *due)).is_some_and(|it| it.from <= *due)
         };
@@ -141,7 +148,15 @@ fn freezes(
         });
         if held.len() >= witnesses {
             cold::sort_by_key(&mut held, |it| sent[*it].latency());
-            freezes.push(Freeze { from: request.from, to, answered, witness: held[held.len() - 1] });
+            let is_of_shard =
+                request.shard.is_some() && waiting.iter().all(|it| sent[*it].shard == request.shard);
+            freezes.push(Freeze {
+                is_of_shard,
+                from: request.from,
+                to,
+                answered,
+                witness: held[held.len() - 1],
+            });
         }
     }
     freezes

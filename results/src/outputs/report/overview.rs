@@ -7,6 +7,7 @@ use super::trim::{Limits, trimmed};
 use crate::account::overview::Overview;
 use crate::account::promise;
 use crate::account::room::damage_lines;
+use crate::judgement::claims;
 use crate::judgement::observation::ObservationKind;
 use crate::record::measurements::Measurement;
 use crate::record::run_results::RunResults;
@@ -49,6 +50,10 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
     let data = json!({
         "promise": promise::sentence(results),
         "settings": settings.collect::<Vec<_>>(),
+        "claims": claims::lines(&overview.claims),
+        "shards": claims::tested_shards(&overview.claims),
+        "strips": overview.strips,
+        "refused": overview.refused,
         "limits": Measurement::all(results),
         "stopped_at_proof": results.stopped_at_proof(),
         "success_rate": results.success_rate(),

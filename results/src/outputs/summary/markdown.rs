@@ -6,6 +6,7 @@ use super::lead::paragraph;
 use super::{FullSummary, MAX_TABLE_ROWS};
 use crate::account::room::damage_lines;
 use crate::account::{promise, scenarios};
+use crate::judgement::claims;
 use crate::judgement::rules::coverage::installed;
 use crate::judgement::rules::progress::Served;
 use crate::record::context::{Context, SuiteCase};
@@ -35,6 +36,7 @@ impl FullSummary<'_> {
             let log = fenced("text", &visible_lines(&explanation.log_tail.join("\n")));
             let _ = writeln!(out, "The end of the {}:\n\n{log}", explanation.log_name());
         }
+        item(&mut out, "Claims", claims::lines(&self.overview.claims));
         item(&mut out, "Line", explanation.source.clone());
         item(&mut out, "Broken invariant", explanation.invariant.clone());
         item(&mut out, "When", self.when(&explanation));
@@ -67,6 +69,7 @@ impl FullSummary<'_> {
         item(&mut out, "Recovery", self.recovery_line());
         item(&mut out, "No fault", self.unexplained_line());
         item(&mut out, "Error", self.error_lines());
+        item(&mut out, "Data on", claims::tested_shards(&self.overview.claims));
         item(&mut out, "Servers", self.server_lines());
         let changed = promise::changed_settings(results)
             .map(|(setting, default)| format!("{setting} (default: {default})"));

@@ -80,12 +80,15 @@ impl FullSummary<'_> {
         let stats = &self.results.stats;
         let all = &stats.operations.all;
         let share = |part: usize| 100.0 * part as f64 / all.count.max(1) as f64;
+        let refused = self.overview.refused.min(all.fail.count);
+        let others =
+            [(refused, "declined"), (all.fail.count - refused, "failed"), (all.info.count, "unknown")];
+        let others = others.into_iter().filter(|(count, _)| *count > 0);
+        let others = String::from_iter(others.map(|(count, what)| format!(", {:.1} % {what}", share(count))));
         let mut line = format!(
-            "{}: {:.1} % ok, {:.1} % failed, {:.1} % unknown in {:.1} s",
+            "{}: {:.1} % ok{others} in {:.1} s",
             all.count,
             share(all.ok.count),
-            share(all.fail.count),
-            share(all.info.count),
             (stats.operations.duration_ms / 1e3 - self.results.load_span().map_or(0.0, |[from, _]| from))
                 .max(0.0)
         );

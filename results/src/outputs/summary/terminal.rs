@@ -11,6 +11,7 @@ use super::{Color, FullSummary, MAX_LISTED, WIDTH};
 use crate::account::explanation::Explanation;
 use crate::account::room::damage_lines;
 use crate::account::{promise, scenarios};
+use crate::judgement::claims;
 use crate::judgement::rules::progress::Served;
 use crate::record::check_results::HARNESS;
 use crate::record::coverage::{CoverageVerdict, FaultCoverage};
@@ -141,6 +142,7 @@ impl FullSummary<'_> {
         }
         self.write_verdict(&mut screen);
         write_explanation(&mut screen, explanation, promise::sentence(self.results));
+        screen.row("claims", claims::lines(&self.overview.claims), 3);
         self.write_other_cases(&mut screen, explanation);
         screen.row("line", explanation.source.clone(), 3);
         screen.row("cause", explanation.invariant.clone(), 3);
@@ -149,6 +151,7 @@ impl FullSummary<'_> {
         screen.row("observed", limited(self.event_lines()), 2);
         screen.row("warning", limited(self.overview.warnings.clone()), 6);
         screen.row("servers", limited(self.server_lines()), 3);
+        screen.row("data on", claims::tested_shards(&self.overview.claims), 2);
         let changed: Vec<String> =
             promise::changed_settings(self.results).map(|(setting, _)| setting).collect();
         screen.row(
@@ -210,7 +213,9 @@ impl FullSummary<'_> {
 
     fn write_checks(&self, screen: &mut Screen, explanation: &Explanation) {
         let results = self.results;
-        screen.row("checkers", self.checker_lines(), 2);
+        // The claims of a run say the same, unless a checker has more to say than `valid`.
+        let has_claims = !self.overview.claims.is_empty();
+        screen.row("checkers", self.checker_lines(has_claims), 2);
         let is_said = |text: &str| {
             let mut said = explanation.notes.iter().chain([&explanation.sentence]);
             said.any(|it| it.to_lowercase().contains(text.to_lowercase().trim_end_matches('.')))
@@ -254,7 +259,7 @@ impl FullSummary<'_> {
     }
 
     /// Returns one line for each verdict, the worst first.
-    fn checker_lines(&self) -> Vec<String> {
+    fn checker_lines(&self, has_claims: bool) -> Vec<String> {
         let line = |(icon, verdict)| {
             let all = self.results.shown_checkers();
             let names: Vec<String> = all
@@ -265,6 +270,7 @@ impl FullSummary<'_> {
         };
         [('✕', Verdict::Invalid), ('?', Verdict::Unknown), ('✓', Verdict::Valid)]
             .into_iter()
+            .filter(|(_, verdict)| !has_claims || *verdict != Verdict::Valid)
             .filter_map(line)
             .collect()
     }

@@ -258,13 +258,23 @@ impl Attempt {
         };
         let follows_from_place = |kind: &str| self.place().is_some() && ["one", "custom"].contains(&kind);
         let kind = self.kind.as_ref().filter(|kind| !is_selector(kind) && !follows_from_place(kind));
-        let kind = kind.map_or(String::new(), |kind| format!(" ({kind})"));
+        let kind = kind.map_or(String::new(), |kind| format!(" ({kind}{})", self.clock_change()));
         let affected = match self.affected().join(" ") {
             nodes if nodes.is_empty() => nodes,
             nodes if self.class == "partition" => format!(": {nodes} cut off"),
             nodes => format!(": {nodes}"),
         };
         format!("{}{kind}{affected}", self.class)
+    }
+
+    /// Returns a phrase such as ` 1.3 s ahead` for a fault that sets clocks, and nothing for any other.
+    pub(crate) fn clock_change(&self) -> String {
+        let sizes = ["by_ms", "offset_ms", "delta_ms"];
+        let Some(ms) = sizes.into_iter().find_map(|size| self.value["clock"][size].as_int()) else {
+            return String::new();
+        };
+        let size = crate::text::words::duration(ms.unsigned_abs().saturating_mul(1_000_000));
+        format!(" {size} {}", if ms < 0 { "back" } else { "ahead" })
     }
 
     /// Returns whether this is a partition that left all links between servers open.

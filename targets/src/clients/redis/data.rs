@@ -8,6 +8,7 @@ use super::consumer::Consumer;
 use super::usage::Usage;
 use super::{RedisProtocol, RespConnection, keys, unexpected};
 use crate::clients::error::ClientError;
+use crate::clients::key_group;
 use crate::clients::protocol::Connection;
 use crate::clients::resp::Reply;
 use crate::clients::store::{Request, from_text, to_text};
@@ -67,7 +68,7 @@ impl RedisConnection {
 
     /// Adds the run's prefix to the name of a key.
     pub(super) fn key(&self, name: &str) -> String {
-        format!("{}{name}", self.prefix)
+        format!("{}{}{name}", self.prefix, key_group::prefix())
     }
 
     /// Sends a command that returns a number.

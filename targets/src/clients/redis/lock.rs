@@ -12,6 +12,7 @@ use workloads::{Client, Op};
 use super::data::EVAL;
 use super::{RedisProtocol, keys};
 use crate::clients::error::ClientError;
+use crate::clients::key_group;
 use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::store_client::StoreClient;
 
@@ -40,7 +41,7 @@ pub(crate) struct PrimaryLock {
 
 impl PrimaryLock {
     pub(crate) fn new(store: StoreClient, protocol: &RedisProtocol, name: &str, process: Process) -> Self {
-        let prefixed = |key: &str| format!("{}{key}", protocol.prefix);
+        let prefixed = |key: &str| format!("{}{}{key}", protocol.prefix, key_group::prefix());
         let [key, tokens] = keys::lock(name).map(|key| prefixed(&key));
         let (resource, ttl) = (prefixed(keys::RESOURCE), protocol.usage.lock_ttl());
         PrimaryLock { store, key, tokens, resource, ttl, process, attempts: 0 }

@@ -47,7 +47,7 @@ impl RedisConnection {
 
     async fn dequeue_from_lists(&mut self) -> Result<Value, ClientError> {
         let (ready, pending) = (self.key(keys::READY), self.key(keys::PENDING));
-        if let Some(element) = self.consumer.unacknowledged.take() {
+        if let Some(element) = self.consumer.unacknowledged.remove(&pending) {
             self.number(&["LREM", &pending, "1", &element]).await?;
         }
         // `LMOVE` needs Redis 6.2.
@@ -55,13 +55,13 @@ impl RedisConnection {
         if reply == Reply::Nil {
             reply = self.connection.call(&["RPOPLPUSH", &pending, &pending]).await?;
         }
-        self.consumer.unacknowledged = reply.as_text().map(str::to_owned);
+        self.consumer.unacknowledged.extend(reply.as_text().map(|element| (pending, element.to_owned())));
         value(&reply)
     }
 
     async fn dequeue_from_stream(&mut self) -> Result<Value, ClientError> {
         let stream = self.key(keys::STREAM);
-        if let Some(id) = self.consumer.unacknowledged.take() {
+        if let Some(id) = self.consumer.unacknowledged.remove(&stream) {
             self.number(&["XACK", &stream, GROUP, &id]).await?;
         }
         let entry = match self.read_group(&stream).await? {
@@ -69,7 +69,7 @@ impl RedisConnection {
             entry => entry,
         };
         let Some(Entry { id, element }) = entry else { return Ok(Value::Nil) };
-        self.consumer.unacknowledged = self.usage.redelivers().then_some(id);
+        self.consumer.unacknowledged.extend(self.usage.redelivers().then_some((stream, id)));
         Ok(element)
     }
 

@@ -1,7 +1,7 @@
 //! Verifies the certificates of servers, also of containers and pods.
 //!
-//! Clients dial a container by a name that Stormglass has invented. Its certificate may have any of its real names, or
-//! be itself among the trusted ones. Every other server gets the usual verification.
+//! A certificate that is itself among the trusted ones is pinned: it identifies its server, whatever its names and its
+//! issuer. Clients dial a container by a name that Stormglass has invented, so any of its real names counts.
 
 use std::sync::Arc;
 
@@ -9,7 +9,9 @@ use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::crypto::{CryptoProvider, verify_tls13_signature_with_raw_key};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
-use tokio_rustls::rustls::{DigitallySignedStruct, Error as TlsError, RootCertStore, SignatureScheme};
+use tokio_rustls::rustls::{
+    CertificateError, DigitallySignedStruct, Error as TlsError, RootCertStore, SignatureScheme,
+};
 
 use crate::io::route;
 
@@ -46,7 +48,7 @@ impl MemberVerifier {
         names: &[String],
         now: UnixTime,
     ) -> Option<Result<ServerCertVerified, TlsError>> {
-        if self.trusted.iter().any(|trusted| trusted == certificate) {
+        if self.trusted.contains(certificate) {
             return Some(Ok(ServerCertVerified::assertion()));
         }
         let names = names.iter().filter_map(|name| ServerName::try_from(name.as_str()).ok());
@@ -67,9 +69,19 @@ impl ServerCertVerifier for MemberVerifier {
     ) -> Result<ServerCertVerified, TlsError> {
         let names = route::installed().map(|router| router.names(&dialed.to_str()));
         let of_member = names.and_then(|names| self.verify_member(certificate, intermediates, &names, now));
-        of_member.unwrap_or_else(|| {
-            self.usual.verify_server_cert(certificate, intermediates, dialed, ocsp_response, now)
-        })
+        let usual = || self.usual.verify_server_cert(certificate, intermediates, dialed, ocsp_response, now);
+        match of_member.unwrap_or_else(usual) {
+            // The verifier looks at the dates before anything that a pin overrides, if it can read them.
+            Err(
+                error @ TlsError::InvalidCertificate(
+                    CertificateError::Expired
+                    | CertificateError::ExpiredContext { .. }
+                    | CertificateError::NotValidYetContext { .. },
+                ),
+            ) => Err(error),
+            Err(_) if self.trusted.contains(certificate) => Ok(ServerCertVerified::assertion()),
+            result => result,
+        }
     }
 
     fn verify_tls12_signature(
@@ -78,6 +90,9 @@ impl ServerCertVerifier for MemberVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, TlsError> {
+        if is_version_1(certificate) {
+            return self.verify_tls13_signature(message, certificate, signed);
+        }
         self.usual.verify_tls12_signature(message, certificate, signed)
     }
 

@@ -7,9 +7,10 @@ use super::report::{Peer, Problem, Report, Role, within};
 use super::sentinel::{Sentinels, View};
 use super::settings::{Access, Settings};
 use super::survey::{Survey, is_foreign_loopback, peers, resolve};
-use super::{probe_etcd, probe_redis};
+use super::{fronts, probe_etcd, probe_redis};
 use crate::clients::connect_limit;
 use crate::clients::socket::tls_mismatch;
+use crate::clients::stream::CERTIFICATE_REFUSED;
 
 /// The limit for the Sentinels that one Sentinel announces.
 const MAX_SENTINELS: usize = 16;
@@ -21,6 +22,7 @@ pub(super) struct Found<'a> {
     pub(super) survey: Survey<'a>,
     pub(super) sentinels: Option<Sentinels>,
     pub(super) warnings: Vec<String>,
+    pub(super) fronts: Vec<String>,
 }
 
 /// Why the first contact failed.
@@ -56,6 +58,7 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
             given
         }
     };
+    let mut fronts = Vec::new();
     if settings.independent {
         check_independent(&given)?;
         survey.members = given;
@@ -66,6 +69,7 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
                 format!("{alias} and {address} are the same server; using {address}")
             }),
         );
+        let duplicates = warnings.len();
         if settings.discover {
             survey.expand().await;
             survey.prefer_announced_addresses().await;
@@ -82,10 +86,16 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
                 }
             }
         }
+        fronts = fronts::separate(settings, &mut survey).await?;
+        if !fronts.is_empty() {
+            warnings.drain(..duplicates);
+        }
     }
     for (peer, problem) in survey.problems.iter().filter(|(peer, _)| survey.member(peer).is_none()) {
         let origin = if settings.addresses().contains(&peer.address) {
             "the endpoint"
+        } else if !fronts.is_empty() && peer.upstream {
+            continue;
         } else {
             "the announced server"
         };
@@ -105,7 +115,7 @@ pub(super) async fn first<'a>(settings: &Settings, access: &'a Access) -> Result
             connect_limit::current().as_millis()
         )
     }));
-    Ok(Found { survey, sentinels, warnings })
+    Ok(Found { survey, sentinels, warnings, fronts })
 }
 
 /// Warns of the etcd members that no announced address leads to, although no connection failed.
@@ -168,12 +178,11 @@ pub(super) async fn diagnose_tls(address: &str, problem: &mut Problem, tls: bool
         || has(&["Connection refused", "lookup", "LOADING"])
     {
         None
-    } else if has(&["invalid peer certificate"]) {
-        let remedy = "give the CA with --opt tls-ca=FILE, and use a host name that is in the certificate";
-        Some(Problem::refused(text, remedy))
+    } else if has(&[CERTIFICATE_REFUSED]) {
+        Some(Problem::without_remedy(text))
     } else if has(&["received fatal alert"]) {
         let remedy = "give a client certificate that the server trusts with --opt tls-cert and --opt tls-key";
-        Some(Problem::refused(text, remedy))
+        Some(Problem::refused(format!("the server wants another client certificate ({text})"), remedy))
     } else {
         tls_mismatch(address, tls).await.map(|(cause, remedy)| Problem::refused(cause, remedy))
     };

@@ -17,6 +17,7 @@ pub(crate) struct Login {
     pub(crate) tls_ca: Option<PathBuf>,
     pub(crate) tls_cert: Option<PathBuf>,
     pub(crate) tls_key: Option<PathBuf>,
+    pub(crate) tls_name: Option<String>,
 }
 
 /// Returns an environment variable. An empty one counts as unset.
@@ -49,9 +50,10 @@ impl Login {
             database: database
                 .parse()
                 .map_err(|_| format!("--opt db={database}: expected a database number, such as 0"))?,
-            tls: flag("tls", get("tls"))?.unwrap_or(false),
+            tls: flag("tls", get("tls"))?.unwrap_or(get("tls-name").is_some()),
             tls_ca: get("tls-ca").map(PathBuf::from),
             tls_cert: get("tls-cert").map(PathBuf::from),
+            tls_name: get("tls-name").map(str::to_owned),
             tls_key: get("tls-key").map(PathBuf::from),
         })
     }
@@ -110,9 +112,12 @@ impl Login {
             return Err("--opt tls-cert and tls-key must be given together".to_owned());
         }
         let identity = self.tls_cert.as_deref().zip(self.tls_key.as_deref());
-        TlsConfig::new(self.tls_ca.as_deref(), identity)
-            .map(Some)
-            .map_err(|error| format!("--opt tls: {error}"))
+        let config = TlsConfig::new(self.tls_ca.as_deref(), identity)
+            .map_err(|error| format!("--opt tls: {error}"))?;
+        let Some(name) = &self.tls_name else { return Ok(Some(config)) };
+        let malformed =
+            || format!("--opt tls-name={name}: expected a host name without a port, such as db.example.com");
+        config.with_server_name(name).map(Some).ok_or_else(malformed)
     }
 
     pub(super) fn dialer(&self) -> Result<Dialer, String> {

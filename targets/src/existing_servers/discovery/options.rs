@@ -14,7 +14,14 @@ const OPTIONS: &[TargetOption] = &[
         secret: true,
     },
     TargetOption::new("tls", "whether to use TLS: true or false (default)"),
-    TargetOption::new("tls-ca", "PEM file of trusted CA certificates (default: the system's)"),
+    TargetOption::new(
+        "tls-ca",
+        "PEM file with the trusted CAs, or the server's own certificate (default: the system's CAs)",
+    ),
+    TargetOption::new(
+        "tls-name",
+        "name that the certificates must have, as through a tunnel (default: that of each address)",
+    ),
     TargetOption::new("tls-cert", "PEM file with the client certificate"),
     TargetOption::new("tls-key", "PEM file with the client's private key"),
     TargetOption::new("prefix", "text before the unique prefix of the run's keys (default: none)"),
@@ -26,10 +33,18 @@ const OPTIONS: &[TargetOption] = &[
         "discover",
         "whether to use the servers that the endpoints announce: true (default) or false",
     ),
+    TargetOption::new(
+        "front",
+        "whether clients use only the endpoints, as for a balancer or proxy: true or false (default: detected)",
+    ),
 ];
 
 const REDIS_OPTIONS: &[TargetOption] = &[
     TargetOption::new("db", "database number (default: 0)"),
+    TargetOption::new(
+        "key-groups",
+        "groups over which to spread the keys if the shards are hidden (default: 24 behind a proxy)",
+    ),
     TargetOption::new("sentinel", "name of the primary that the endpoints monitor as Sentinels"),
     TargetOption::new("sentinel-user", "user name for the Sentinels"),
     TargetOption {
@@ -40,7 +55,8 @@ const REDIS_OPTIONS: &[TargetOption] = &[
     TargetOption::new("sentinel-tls", "whether the Sentinels use TLS (default: as the servers)"),
 ];
 
-pub(crate) fn all(kind: Kind) -> Vec<TargetOption<'static>> {
+/// Returns the options that apply with `--endpoint`.
+pub fn all(kind: Kind) -> Vec<TargetOption<'static>> {
     match kind {
         Kind::Redis => [OPTIONS, REDIS_OPTIONS, usage::OPTIONS].concat(),
         Kind::Etcd => [OPTIONS, etcd::OPTIONS].concat(),
@@ -51,7 +67,8 @@ pub(crate) fn all(kind: Kind) -> Vec<TargetOption<'static>> {
 pub(crate) fn for_redlock(of_clients: &[TargetOption<'static>]) -> Vec<TargetOption<'static>> {
     let mut all = [OPTIONS, REDIS_OPTIONS, of_clients].concat();
     all.retain(|option| {
-        !["reads", "discover"].contains(&option.name) && !option.name.starts_with("sentinel")
+        !["reads", "discover", "front", "key-groups"].contains(&option.name)
+            && !option.name.starts_with("sentinel")
     });
     all
 }

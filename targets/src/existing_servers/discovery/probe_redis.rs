@@ -1,5 +1,6 @@
 //! Asks a Redis server who it is and which servers it knows. Every command but the login may be withheld.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use super::report::{Peer, Problem, Report, Role, within};
@@ -136,8 +137,18 @@ pub(super) async fn probe(redis: &RedisProtocol, address: &str, limit: Duration)
         add_unlisted_replicas(&info, items(&role), address, &mut report);
     } else {
         read_replication(&info, items(&role), address, &mut report);
+        // Older versions do not name their TLS port.
+        let port = info.get("tcp_port").filter(|_| redis.dialer.security.is_none());
+        report.port = port.and_then(|port| port.parse().ok());
     }
     Ok(report)
+}
+
+/// Returns the address at which the server accepts a connection to `address`.
+pub(super) async fn accepted_at(redis: &RedisProtocol, address: &str, limit: Duration) -> Option<SocketAddr> {
+    let mut session = Session::open(&redis.dialer, address, limit).await.ok()?;
+    let fields = session.text(&["CLIENT", "INFO"]).await.ok()??;
+    fields.split(' ').find_map(|field| field.strip_prefix("laddr="))?.parse().ok()
 }
 
 /// `CLUSTER SLOTS` omits a replica that has not received any data yet, but its primary knows it.

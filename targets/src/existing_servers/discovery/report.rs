@@ -21,6 +21,9 @@ pub(super) struct Report {
     pub(super) address: String,
     /// The IP addresses of `address`.
     pub(super) resolved: Vec<SocketAddr>,
+    /// Where a Redis server has accepted the connection, and the port on which it listens.
+    pub(super) accepted_at: Option<SocketAddr>,
+    pub(super) port: Option<u16>,
     /// The run id, cluster node id or member id.
     pub(super) id: Option<String>,
     /// Servers of one system share at least one of these: replication ids, node ids or the cluster id.

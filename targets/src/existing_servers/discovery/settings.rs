@@ -8,6 +8,7 @@ use super::options::{self, Store};
 use super::sentinel::{self, Sentinels};
 use super::survey::MAX_SERVERS;
 use super::url::{Given, redact};
+use crate::clients::redis::shards::MAX_GROUPS;
 use crate::types::{Kind, TargetOptions};
 
 /// The value of `--endpoint` that selects the usual variable of the protocol.
@@ -109,6 +110,8 @@ pub(crate) struct Settings {
     found: Mutex<Option<Vec<String>>>,
     pub(super) prefix: String,
     pub(super) discover: bool,
+    pub(super) is_front: Option<bool>,
+    pub(super) key_groups: Option<u32>,
     pub(super) independent: bool,
     /// The time limit for each request of the harness itself.
     pub(super) limit: Duration,
@@ -160,6 +163,8 @@ impl Settings {
             found: Mutex::default(),
             given: given.addresses(options.get("sentinel").map(|_| sentinel::DEFAULT_PORT)),
             prefix,
+            is_front: flag("front", options.get("front"))?,
+            key_groups: options.get("key-groups").map(key_groups).transpose()?,
             discover: flag("discover", options.get("discover"))?.unwrap_or(true) && !independent,
             independent,
             limit: options.op_timeout.max(MIN_LIMIT),
@@ -167,4 +172,9 @@ impl Settings {
             fallback,
         })
     }
+}
+
+fn key_groups(text: &str) -> Result<u32, String> {
+    let count = text.parse().ok().filter(|count| (1..=MAX_GROUPS).contains(count));
+    count.ok_or_else(|| format!("--opt key-groups={text}: expected a number from 1 to {MAX_GROUPS}"))
 }

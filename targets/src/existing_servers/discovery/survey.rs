@@ -165,8 +165,16 @@ impl<'a> Survey<'a> {
             member.peers.iter().find(|peer| member.sharded && member.is(peer) && !is_direct(peer)).cloned()
         };
         let own = self.members.iter().filter_map(own).collect();
-        for report in self.ask(own).await {
+        self.move_members_to(own).await;
+    }
+
+    /// Makes each of these addresses that of the member that answers there.
+    pub(super) async fn move_members_to(&mut self, addresses: Vec<Peer>) {
+        for report in self.ask(addresses).await {
             if let Some(member) = self.members.iter_mut().find(|member| member.is_same_server(&report)) {
+                for dialled in self.aliases.values_mut().filter(|dialled| **dialled == member.address) {
+                    dialled.clone_from(&report.address);
+                }
                 self.aliases.insert(member.address.clone(), report.address.clone());
                 *member = report;
             }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use checkers::Name;
 use futures_util::future::join_all;
+use model::key_group::Layout;
 use serving::internal::CollectTree;
 use tokio::sync::OnceCell;
 
@@ -22,12 +23,16 @@ use crate::clients::error::ClientError;
 use crate::clients::etcd::EtcdClient;
 use crate::clients::protocol::Protocol;
 use crate::clients::redis::RedisProtocol;
+use crate::clients::redis::shards::{self, Slots};
 use crate::clients::store_client::Directory;
 use crate::io::route;
 use crate::types::{Contact, Kind, NodeStatus, OptionError};
 
 /// The pause between two discoveries that failing clients ask for.
 const REFRESH_PAUSE: Duration = Duration::from_secs(1);
+
+/// So many key groups miss one of four hidden shards in 4 of 1,000 runs.
+const HIDDEN_GROUPS: u32 = 24;
 
 /// How the servers work together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,6 +56,8 @@ pub(crate) struct Server {
     /// The role when the server last answered.
     pub(crate) role: Role,
     pub(crate) version: Option<String>,
+    /// Whether it is a front whose server has an entry of its own.
+    is_only_front: bool,
 }
 
 /// A system of existing servers.
@@ -66,6 +73,9 @@ pub struct System {
 struct Known {
     servers: Vec<Server>,
     topology: Topology,
+    /// The given addresses, if clients must go through them.
+    fronts: Vec<String>,
+    has_demoted_connection: bool,
     sentinels: Option<Sentinels>,
     uses_fallback: bool,
     /// The number of primaries at the first contact.
@@ -94,16 +104,30 @@ impl Known {
                 address: address.to_owned(),
                 role: Role::Unknown,
                 version: None,
+                is_only_front: false,
             });
             self.servers.len() - 1
         });
         &mut self.servers[index]
     }
 
+    fn entrances(&self) -> impl Iterator<Item = &Server> {
+        self.servers.iter().filter(|server| self.fronts.is_empty() || self.fronts.contains(&server.address))
+    }
+
     /// Takes in the result of a survey, and returns its members.
     fn update(&mut self, survey: &Survey<'_>) -> Vec<Server> {
         self.answering = survey.members.iter().map(|member| member.address.clone()).collect_set();
         self.aliases.extend(survey.all_aliases());
+        for front in self.fronts.clone().iter().filter(|front| survey.aliases.contains_key(*front)) {
+            let behind = survey.members.iter().find(|member| member.address == survey.aliases[front]);
+            let server = self.add(front, front);
+            server.is_only_front = true;
+            server.role = behind.map_or(Role::Unknown, |member| member.role);
+            self.answering.insert(front.clone());
+        }
+        // Where a front leads can change.
+        self.aliases.retain(|announced, _| !self.fronts.contains(announced));
         for (peer, problem) in &survey.problems {
             if matches!(problem, Problem::Refused { .. }) {
                 self.excluded.insert(peer.address.clone());
@@ -112,6 +136,7 @@ impl Known {
         let members = survey.members.iter().map(|report| {
             let server = self.add(&report.address, &report.address);
             (server.role, server.version) = (report.role, report.version.clone());
+            server.is_only_front = false;
             server.clone()
         });
         members.collect()
@@ -182,9 +207,15 @@ impl System {
             found = contact::first(settings, access).await;
         }
         self.known().mismatch = found.as_ref().err().and_then(|error| error.mismatch.clone());
-        let Found { survey, sentinels, warnings } =
+        let Found { survey, sentinels, warnings, fronts } =
             found.map_err(|error| mention(&access.variables, error.message))?;
-        let addresses: Vec<_> = survey.members.iter().map(|member| member.address.clone()).collect();
+        let mut addresses =
+            Vec::from_iter(fronts.iter().filter(|it| survey.aliases.contains_key(*it)).cloned());
+        addresses.extend(survey.members.iter().map(|member| member.address.clone()));
+        checkers::internal::cold::sort_by_key(&mut addresses, |it| {
+            fronts.iter().take_while(|front| *front != it).count()
+        });
+        known.fronts.clone_from(&fronts);
         for (index, address) in addresses.iter().enumerate() {
             let name = match settings.found().and(route::split(address)) {
                 // A container can have several servers.
@@ -224,8 +255,21 @@ impl System {
             }
             _ => Topology::Single,
         };
+        let reading = match known.topology {
+            _ if !fronts.is_empty() => Some(format!(
+                "all clients go through {}, as through a balancer or proxy; --opt front=false lets them go around",
+                fronts.join(" and ")
+            )),
+            Topology::Sentinel => Some("clients ask the Sentinels for the primary".to_owned()),
+            Topology::Cluster => Some("the endpoint is a seed, and clients go to every shard".to_owned()),
+            _ if addresses.len() > settings.addresses().len() => Some(
+                "the endpoint is a member, and clients use the others too; --opt front=true keeps them to it"
+                    .to_owned(),
+            ),
+            _ => None,
+        };
         *self.known() = Known { sentinels, ..known };
-        Ok(Contact { addresses, warnings })
+        Ok(Contact { addresses, warnings, fronts, reading })
     }
 
     pub(crate) fn contact(&self) -> Option<&Contact> {
@@ -250,7 +294,11 @@ impl System {
                 );
             }
         }
-        let servers = peers(self.servers().into_iter().map(|server| server.address));
+        // A server keeps its own address if a front leads to it too.
+        let fronts = self.fronts();
+        let all = Vec::from_iter(self.known().servers.iter().map(|server| server.address.clone()));
+        let (given, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| fronts.contains(it));
+        let servers = peers(others.into_iter().chain(given));
         let (reports, views) = tokio::join!(survey.ask(servers), join_all(views));
         reports.into_iter().for_each(|report| survey.admit(report));
         survey.asked.extend(self.known().excluded.iter().cloned());
@@ -294,7 +342,45 @@ impl System {
                 _ => self.protocol().status(address).await,
             }
         };
-        within(self.settings.limit, asked).await
+        let status = within(self.settings.limit, asked).await?;
+        Ok(NodeStatus { primary: status.primary && !self.is_only_front(address), ..status })
+    }
+
+    pub(crate) fn fronts(&self) -> Vec<String> {
+        self.known().fronts.clone()
+    }
+
+    /// Returns the fronts that are not among the [servers](Self::servers).
+    pub(crate) fn pure_fronts(&self) -> Vec<Server> {
+        self.known().servers.iter().filter(|server| server.is_only_front).cloned().collect()
+    }
+
+    pub(crate) fn is_only_front(&self, address: &str) -> bool {
+        self.known().servers.iter().any(|server| server.is_only_front && server.address == address)
+    }
+
+    pub(crate) fn has_demoted_connection(&self) -> bool {
+        self.known().has_demoted_connection
+    }
+
+    /// Returns the addresses that clients may use.
+    pub(crate) fn entrances(&self) -> Vec<Server> {
+        self.known().entrances().cloned().collect()
+    }
+
+    /// Returns `None` unless the keys may be on several shards.
+    pub(crate) async fn shards(self: &Arc<Self>, known: &Layout) -> Option<Layout> {
+        let redis = self.redis().filter(|_| !self.settings.independent)?;
+        let hidden = || shards::hidden(self.settings.key_groups.unwrap_or(HIDDEN_GROUPS));
+        if self.topology() != Topology::Cluster {
+            return (self.hides_roles() || self.settings.key_groups.is_some()).then(hidden);
+        }
+        let mut servers = Vec::from_iter(self.servers().into_iter().map(|server| server.address));
+        servers.rotate_left(self.next_answering(0));
+        let name_of =
+            |announced: String| self.locate(&announced).map_or(announced, |(name, _)| name.to_string());
+        let slots = Slots::ask(&redis.dialer, &servers, &name_of).await;
+        Some(slots.and_then(|slots| slots.layout(self.prefix(), &known.groups)).unwrap_or_else(hidden))
     }
 
     /// Returns whether the servers are proxies that cannot be asked for a role.
@@ -334,14 +420,15 @@ impl System {
 
     /// Returns every server known so far. The nodes of the run are first.
     pub(crate) fn servers(&self) -> Vec<Server> {
-        self.known().servers.clone()
+        self.known().servers.iter().filter(|server| !server.is_only_front).cloned().collect()
     }
 
-    /// Returns the index of the first server from `start` on that answered the latest survey, or `start`.
+    /// Returns the index of the first entrance from `start` on that answered the latest survey, or `start`.
     pub(crate) fn next_answering(&self, start: usize) -> usize {
         let known = self.known();
-        let mut order = (0..known.servers.len()).map(|step| (start + step) % known.servers.len());
-        order.find(|index| known.answering.contains(&known.servers[*index].address)).unwrap_or(start)
+        let servers = Vec::from_iter(known.entrances());
+        let mut order = (0..servers.len()).map(|step| (start + step) % servers.len());
+        order.find(|index| known.answering.contains(&servers[*index].address)).unwrap_or(start)
     }
 
     /// Returns the address of the node `name`.
@@ -432,7 +519,11 @@ impl Directory for Arc<System> {
                 (known.is_refreshing, known.refreshed) = (false, Some(Instant::now()));
             });
         }
-        known.servers.iter().map(|server| (server.name.clone(), server.address.clone())).collect()
+        known.entrances().map(|server| (server.name.clone(), server.address.clone())).collect()
+    }
+
+    fn note_demoted_connection(&self) {
+        self.known().has_demoted_connection = true;
     }
 
     async fn appointed_primary(&self) -> Result<Option<String>, ClientError> {

@@ -6,7 +6,8 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::Footprint;
-use super::primaries::{Command, Primaries, is_forbidden};
+use super::primaries::{Command, Primaries, command, is_forbidden};
+use crate::clients::resp::Reply;
 use crate::existing_servers::discovery::Topology;
 
 /// One use of each command. `@` stands for the run's prefix. Redis checks the number of arguments before
@@ -72,6 +73,10 @@ impl Footprint {
                 probes.push(words.iter().map(|word| word.replace('@', system.prefix())).collect());
             }
         }
+        // A hash tag in the prefix keeps the run from the other shards.
+        if let Some(redis) = system.redis().filter(|_| !needed.is_empty() && !system.prefix().contains('{')) {
+            require_every_shard(&mut Primaries::new(system, &redis.dialer), system.prefix()).await?;
+        }
         if let Err(error) = self.publish().await {
             warnings.push(format!(
                 "cannot store the list of the run's keys on the server ({error}); if keys remain, \
@@ -81,6 +86,12 @@ impl Footprint {
         if let Some(redis) = system.redis() {
             let mut primaries = Primaries::new(system, &redis.dialer);
             warnings.extend(forbidden(&mut primaries, &probes, &needed, system.prefix()).await?);
+            if let [front] = system.fronts().as_slice()
+                && primaries.is_down(front)
+            {
+                probes.retain(|probe| needed.contains(&probe[0].as_str()));
+                require_support(&mut primaries, front, &probes).await?;
+            }
         }
         if let Some(etcd) = system.etcd() {
             let (servers, mut asked) = (system.servers(), Vec::new());
@@ -95,6 +106,38 @@ impl Footprint {
         }
         Ok(warnings)
     }
+}
+
+/// Each node of a cluster has its own ACL, and applies it before it redirects.
+async fn require_every_shard(primaries: &mut Primaries, prefix: &str) -> Result<(), String> {
+    let shards = if primaries.is_cluster() { primaries.addresses() } else { Vec::new() };
+    for address in shards {
+        let replies = primaries.call(&address, &[command(&["GET", &format!("{prefix}probe")])], false).await;
+        if let Some(error) =
+            replies.iter().find_map(Reply::as_error).filter(|it| is_forbidden(it) && it.contains("key"))
+        {
+            return Err(format!(
+                "{address} forbids keys with the prefix `{prefix}` ({error}); change its ACL or --opt prefix"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Proxies such as twemproxy close the connection at a command that they lack.
+async fn require_support(primaries: &mut Primaries, front: &str, probes: &[Command]) -> Result<(), String> {
+    for probe in probes {
+        if !is_answered(primaries, front, probe).await
+            && is_answered(primaries, front, &command(&["PING"])).await
+            && !is_answered(primaries, front, probe).await
+        {
+            return Err(format!(
+                "the workload needs {}, which {front} does not answer; choose `set` or `counter`",
+                probe[0]
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Runs the probes and returns warnings about the commands that a server withholds. Fails if it forbids all writes.
@@ -134,4 +177,10 @@ async fn forbidden(
         warnings.push(format!("the run will not be able to remove its keys ({error}); allow UNLINK or DEL"));
     }
     Ok(warnings)
+}
+
+async fn is_answered(primaries: &mut Primaries, address: &str, probe: &Command) -> bool {
+    primaries.forget_failures();
+    primaries.call(address, std::slice::from_ref(probe), false).await;
+    !primaries.is_down(address)
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use checkers::internal::scenarios::{Case, Outline};
 use checkers::{Name, Process};
+use model::key_group::Layout;
 use workloads::Client;
 
 use super::{AttachedTarget, Clients, tls};
@@ -285,6 +286,15 @@ impl Inspection for AttachedTarget {
     async fn digests(&self, cluster: &[NodeAddress]) -> Option<BTreeMap<Name, Result<String, String>>> {
         let servers = Some(self.servers(cluster)).filter(|servers| servers.len() > 1)?;
         self.inner().inspection().digests(&servers).await
+    }
+
+    async fn shards(
+        &self,
+        cluster: &[NodeAddress],
+        options: &TargetOptions,
+        known: &Layout,
+    ) -> Option<Layout> {
+        self.inner().inspection().shards(cluster, options, known).await
     }
 
     fn has_sent_unmarked_body(&self) -> bool {

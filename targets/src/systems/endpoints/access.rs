@@ -4,9 +4,13 @@ use crate::existing_servers::discovery::{Role, System, Topology};
 use crate::types::{Access, NodeAddress, SentinelAccess, TlsFiles};
 
 pub(super) fn of(system: &System, cluster: &[NodeAddress]) -> Access {
-    let known = system.servers();
-    let servers: Vec<_> =
-        cluster.iter().map_while(|node| known.iter().find(|server| server.name == node.name)).collect();
+    let known = system.entrances();
+    let servers: Vec<_> = match system.fronts().is_empty() {
+        true => {
+            cluster.iter().map_while(|node| known.iter().find(|server| server.name == node.name)).collect()
+        }
+        false => known.iter().cycle().take(cluster.len()).collect(),
+    };
     let is_replicated = matches!(system.topology(), Topology::Replicated | Topology::Sentinel);
     let login = system.login();
     Access {

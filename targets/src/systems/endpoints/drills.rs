@@ -25,7 +25,7 @@ impl System {
             // `CLUSTER SLOTS` omits a replica until it has received data, as in a new cluster.
             self.rediscover().await;
         }
-        let servers = &self.command_context().addresses;
+        let servers = &Vec::from_iter(self.servers().into_iter().map(|server| (server.name, server.address)));
         let Some(redis) = self.redis() else { return self.protocol().drill(request, servers).await };
         let sentinels = self.sentinels();
         let sentinels =
@@ -42,7 +42,11 @@ impl System {
             ("sentinel-password", self.sentinels().and_then(|all| all.dialer.password)),
         ];
         CommandContext {
-            addresses: self.servers().into_iter().map(|server| (server.name, server.address)).collect(),
+            addresses: [self.pure_fronts(), self.servers()]
+                .concat()
+                .into_iter()
+                .map(|server| (server.name, server.address))
+                .collect(),
             options: login
                 .into_iter()
                 .filter_map(|(name, value)| Some((name.to_owned(), value?)))

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use checkers::Process;
+use checkers::{Name, Process};
 use workloads::Client;
 
 use super::Settings;
@@ -26,7 +26,7 @@ impl RedlockClients {
 
     pub(crate) fn open(
         &self,
-        servers: Vec<String>,
+        servers: Vec<(Name, String)>,
         protocol: &RedisProtocol,
         process: Process,
         options: &TargetOptions,

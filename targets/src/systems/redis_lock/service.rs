@@ -52,6 +52,9 @@ pub struct RedisLockService {
     owner: String,
     /// Whether the TTL has yet to be set on the servers.
     expiry_pending: bool,
+    names: Vec<Name>,
+    /// The servers that accepted the last command.
+    agreeing: Vec<Name>,
 }
 
 /// The tally of the servers' replies.
@@ -65,17 +68,29 @@ struct Votes {
 impl RedisLockService {
     /// Creates a handle to the lock on `servers`.
     pub fn new(
-        servers: Vec<String>,
+        servers: Vec<(Name, String)>,
         protocol: &RedisProtocol,
         resource: Arc<Resource>,
         rules: Rules,
         name: String,
     ) -> Self {
+        let names = servers.iter().map(|(name, _)| name.clone()).collect();
         let servers =
-            servers.into_iter().map(|address| Server::new(address, protocol.dialer.clone())).collect();
+            servers.into_iter().map(|(_, address)| Server::new(address, protocol.dialer.clone())).collect();
         let key = format!("{}{}", protocol.prefix, keys::REDLOCK).into();
         let owner = String::new();
-        RedisLockService { servers, key, resource, rules, name, asked: 0, owner, expiry_pending: false }
+        RedisLockService {
+            servers,
+            key,
+            resource,
+            rules,
+            name,
+            asked: 0,
+            owner,
+            expiry_pending: false,
+            names,
+            agreeing: Vec::new(),
+        }
     }
 
     fn has(&self, bug: LockBug) -> bool {
@@ -92,14 +107,15 @@ impl RedisLockService {
     async fn call_all(&mut self, args: &[&str]) -> Votes {
         let limit = self.rules.server_timeout;
         let mut votes = Votes::default();
-        for server in &mut self.servers {
+        self.agreeing.clear();
+        for (server, name) in self.servers.iter_mut().zip(&self.names) {
             match server.call(args, limit).await {
                 Ok(Reply::Nil | Reply::Int(0)) => votes.no += 1,
-                Ok(_) => votes.yes += 1,
+                Ok(_) => self.agreeing.push(name.clone()),
                 Err(error) => votes.error = Some(error),
             }
         }
-        votes
+        Votes { yes: self.agreeing.len(), ..votes }
     }
 
     /// Returns the usable duration of a lease, measured from the request at `began`.
@@ -195,6 +211,11 @@ impl LockService for RedisLockService {
         // BUG lock.resource-ignores-tokens: the token is stored but never compared.
         let fenced = write.fenced && !self.has(LockBug::ResourceIgnoresTokens);
         if self.resource.admit(write.token) || !fenced { Ok(()) } else { Err(stale_token()) }
+    }
+
+    fn granted_by(&self) -> &[Name] {
+        // A simulation has the messages, and its stored runs must repeat.
+        if self.servers.len() > 1 && !serving::simulator::is_active() { &self.agreeing } else { &[] }
     }
 
     fn last_node(&self) -> Option<&Name> {

@@ -260,7 +260,8 @@ pub(crate) fn tell(out: &Path, wanted: &str, best: &Best, is_shrunk: bool) -> Re
     });
     dir.write_plan(&results.plan)?;
     dir.write_file(file::RESULTS, &results_json(&results, &overview)?)?;
-    write_pages(&dir, &results, || &overview, &history)?;
+    let of_failure = overview.led_by(&account.explanation);
+    write_pages(&dir, &results, || &of_failure, &history)?;
     Ok(CaseRun {
         steps,
         story,

@@ -36,6 +36,9 @@ impl Phases<'_> {
         if self.plan.resilience.is_used() {
             clients = self.resilient.get_or_init(|| Arc::new(Resilient::new(self.plan, clients))).clone();
         }
+        if let Some(spread) = self.spread.get() {
+            clients = spread.clients(clients);
+        }
         Load::start_on(
             if self.shared.is_some() { Servers::Shared } else { Servers::Own },
             Arc::clone(&self.programs),

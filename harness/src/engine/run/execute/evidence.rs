@@ -1,6 +1,7 @@
 //! What a real run gathers beyond its load. A simulation omits it, so that its stored runs repeat.
 
-use results::internal::Shares;
+use results::internal::{Shares, recorded_recovery};
+use results::nemesis::NemesisLog;
 use workloads::{Generator, GeneratorExt, WorkloadOptions};
 
 use super::Phases;
@@ -8,6 +9,9 @@ use super::Phases;
 impl Phases<'_> {
     /// Returns the final reads, which cover every key that was written.
     pub(super) fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        if let Some(spread) = self.spread.get() {
+            return spread.final_generator();
+        }
         let reads = self.plan.workload.final_generator(options)?;
         Some(match self.remaining_reads(options) {
             Some(remaining) => reads.then(remaining).boxed(),
@@ -19,12 +23,21 @@ impl Phases<'_> {
         self.plan.workload.remaining_reads(options).filter(|_| !self.plan.backend.kind().has_virtual_time())
     }
 
+    /// Returns whether the system, and not the user's workload, may have kept the final phase from its end.
+    pub(super) fn has_broken_part(&self) -> bool {
+        let history = self.plan.custom.as_ref().and_then(|_| self.recorder.history());
+        history.is_some_and(|history| recorded_recovery(&NemesisLog::of(&history)).recovered == Some(false))
+    }
+
     pub(super) fn count_shares(&self) {
         // Scenarios follow their own objects.
         if self.plan.backend.kind().has_virtual_time() || self.scenarios.is_some() {
             return;
         }
-        let addresses = self.cluster.serving().to_vec();
+        let mut addresses = self.cluster.serving().to_vec();
+        if !self.plan.fronts.is_empty() {
+            addresses.truncate(self.plan.fronts.len());
+        }
         let op_timeout = self.plan.op_timeout.as_nanos() as u64;
         self.recorder.count_in(Shares::new(
             self.plan.progress(),

@@ -7,6 +7,7 @@ use super::asking::Claims;
 
 /// A read returns the whole set, so this bounds the history, in ns.
 const INTERVAL: u64 = 100_000_000;
+const TURN_OF_OTHERS: u32 = 4;
 
 pub(in crate::engine::run) struct WithRareReads<'a, G> {
     load: G,
@@ -14,6 +15,7 @@ pub(in crate::engine::run) struct WithRareReads<'a, G> {
     /// `None` if the load reads often enough.
     read: Option<Op>,
     due: u64,
+    sent: u32,
     /// The load keeps every second operation.
     is_turn_of_load: bool,
 }
@@ -24,7 +26,14 @@ impl<'a, G> WithRareReads<'a, G> {
         let is_wanted =
             plan.has_own_code() && plan.custom.is_none() && plan.workload.requires() == [Capability::Set];
         let read = plan.workload.operations().into_iter().find(|it| is_wanted && it.read_only);
-        WithRareReads { load, claims, read: read.map(|it| it.example), due: 0, is_turn_of_load: false }
+        WithRareReads {
+            load,
+            claims,
+            read: read.map(|it| it.example),
+            due: 0,
+            sent: 0,
+            is_turn_of_load: false,
+        }
     }
 
     fn next_read(&mut self, ctx: &Context<'_>) -> Option<Next> {
@@ -35,7 +44,12 @@ impl<'a, G> WithRareReads<'a, G> {
             }
             Thread::Nemesis => false,
         };
-        let thread = ctx.free.iter().find(needs_read)?;
+        let in_need = ctx.free.iter().find(needs_read)?;
+        self.sent += 1;
+        // Reads at a broken address alone would look like an outage of all reads.
+        let other =
+            ctx.free.iter().find(|thread| self.sent.is_multiple_of(TURN_OF_OTHERS) && !needs_read(thread));
+        let thread = other.unwrap_or(in_need);
         self.due = ctx.time + INTERVAL;
         self.is_turn_of_load = true;
         Some(Next::Invoke(*thread, read.clone()))

@@ -10,6 +10,7 @@ use crate::judgement::service::stalls::Stalls;
 use crate::judgement::service::{Kind, Part, Request};
 use crate::record::limits::{Limit, stated};
 use crate::record::measurements::LimitStatus;
+use crate::record::topology::{ConnectionsEvent, ShardsEvent};
 use crate::text::words::{clean, counted, moment};
 
 const MAX_NAME_BYTES: usize = 100;
@@ -25,8 +26,12 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
     };
     let is_proven = |outage: &Outage<'_>| stalls.remainder(outage.from, outage.to) > limit;
     let too_long = outages.iter().rev().filter(|(_, outage)| outage.to - outage.from > limit);
-    // An operation is named only if no wider part has failed.
-    let worst = too_long.max_by_key(|(part, it)| (is_proven(it), part.f.is_none(), it.to - it.from));
+    // An operation is named only if no wider part has failed, and a place if it has failed for much longer.
+    let worst = too_long.max_by_key(|(part, it)| {
+        let length = it.to - it.from;
+        let advantage = if part.is_place() { 0 } else { length / 2 };
+        (is_proven(it), part.f.is_none(), length + advantage)
+    });
     if let Some((part, outage)) = worst {
         if let Some(node) = node_without_client(run) {
             let nodes = run.serving_nodes().len();
@@ -37,7 +42,7 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
         let status = if is_proven(outage) { LimitStatus::Broken } else { LimitStatus::Stalled };
         let ends = [outage.requests.first(), outage.requests.iter().max_by_key(|request| request.to)];
         let calls = ends.into_iter().flatten().map(|request| request.call).collect();
-        return measured(status, outage.from, outage.to).saying(describe(*part, outage, ms), calls);
+        return measured(status, outage.from, outage.to).saying(describe(run, *part, outage, ms), calls);
     }
     if let Some(at_most) = outages.iter().map(|(_, it)| it.at_most).max().filter(|length| *length > limit) {
         return unproven(at_most, ms, "too few were sent to prove one outage; raise --rate");
@@ -58,7 +63,7 @@ fn parts<'a>(run: &Run<'a>) -> Vec<Part<'a>> {
     let is_own_part = |it: &&Request<'_>| it.is_served() && it.kind.is_some_and(|kind| kind != Kind::Any);
     let names: BTreeSet<&str> = requests.iter().filter(is_own_part).map(|it| it.f.as_str()).collect();
     let operations = names.into_iter().map(|f| Part { f: Some(f), ..Part::default() });
-    Kind::ALL.map(Part::of_kind).into_iter().chain(operations).collect()
+    Kind::ALL.map(Part::of_kind).into_iter().chain(operations).chain(run.service.places()).collect()
 }
 
 fn unproven(length: u64, ms: f64, doubt: &str) -> Judged {
@@ -72,16 +77,20 @@ fn unproven(length: u64, ms: f64, doubt: &str) -> Judged {
 fn node_without_client<'r>(run: &'r Run<'_>) -> Option<&'r String> {
     let serving = run.serving_nodes();
     let asked: BTreeSet<&str> = run.service.requests().iter().filter_map(|it| it.node()).collect();
-    if asked.is_empty() || run.plan.concurrency? as usize >= serving.len() {
+    let is_routed =
+        !ConnectionsEvent::of(run.log).fronts.is_empty() || ShardsEvent::at(run.log, u64::MAX).is_some();
+    if is_routed || asked.is_empty() || run.plan.concurrency? as usize >= serving.len() {
         return None;
     }
     serving.iter().find(|node| !asked.contains(node.as_str()))
 }
 
-fn describe(part: Part<'_>, outage: &Outage<'_>, ms: f64) -> String {
+fn describe(run: &Run<'_>, part: Part<'_>, outage: &Outage<'_>, ms: f64) -> String {
     let noun = part.f.map_or(part.kind.noun().to_owned(), |f| format!("`{}`", clean(f, MAX_NAME_BYTES)));
+    let place =
+        run.service.name_of_place(part, outage.from).map(|it| format!(" on {it}")).unwrap_or_default();
     format!(
-        "no {noun} succeeded for {}, from {} to {}, although clients sent {}. The limit is {}",
+        "no {noun} succeeded{place} for {}, from {} to {}, although clients sent {}. The limit is {}",
         beside(outage.to - outage.from, nanoseconds(ms)),
         moment(outage.from),
         moment(outage.to),

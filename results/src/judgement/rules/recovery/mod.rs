@@ -31,7 +31,7 @@ use crate::text::stable::stable;
 use parts::Standing;
 
 /// Concludes from the waits of a run. A later wait was for a further part, and cannot undo a failure.
-pub(crate) fn recorded(log: &NemesisLog) -> Recovery {
+pub fn recorded(log: &NemesisLog) -> Recovery {
     let conclude = |mark: &Mark| match RecoveryWait::of(mark) {
         Some(wait) => wait.conclusion(log),
         // Version 0.5 and earlier recorded only their conclusion.

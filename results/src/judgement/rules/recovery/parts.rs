@@ -162,7 +162,8 @@ impl PartSeen {
 
     /// Returns whether wider parts speak for it: one failure of one operation at one address can be a dead connection.
     fn is_covered(&self) -> bool {
-        self.operation.is_some() && self.address.is_some() && self.since_healing.failures() < 2
+        (self.is_shard || self.operation.is_some() && self.address.is_some())
+            && self.since_healing.failures() < 2
     }
 
     /// Returns whether the answers since the last failure are too many to be luck.
@@ -299,6 +300,9 @@ impl PartSeen {
                 self.name(),
                 counted(self.since_healing.total(), "request")
             ),
+            Standing::Broken if self.is_shard => {
+                format!("the last {} {} all failed", number(self.lately.total()), self.name())
+            }
             Standing::NoBaseline if began_early => {
                 format!("{counts}. That began without a fault; lower --rate if `{error}` comes from the load")
             }

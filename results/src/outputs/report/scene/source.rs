@@ -10,7 +10,7 @@ use crate::account::wording::{fields, steps};
 use crate::outputs::report::operations::TimeScale;
 use crate::outputs::report::trim::trimmed_text;
 use crate::record::addresses::Addresses;
-use crate::record::evidence::quoted;
+use crate::record::evidence::{granted_by, quoted};
 use crate::record::hash::FastMap;
 use crate::record::nemesis::plain;
 use crate::text::visible;
@@ -87,6 +87,7 @@ impl<'h> Source<'h> {
             "call": call,
             "process": operation.process,
             "node": node.filter(|_| self.has_nodes).map(|node| self.node(node)),
+            "granted_by": granted_by(operation).map(|nodes| self.node(&nodes)),
             "f": brief(&operation.f),
         "text": text(operation, &recorded),
             "status": operation.fate,
@@ -143,7 +144,8 @@ fn key<'h>(history: &'h History, checker: &str, evidence: &Evidence) -> Option<V
         Evidence::Linearizability(found) => found.key.as_ref(),
         _ => None,
     };
-    (checker.starts_with("per-key-") || named.is_some_and(|named| key == *named)).then_some(key)
+    let is_group = key.as_str().and_then(model::key_group::of_key).is_some();
+    (is_group || checker.starts_with("per-key-") || named.is_some_and(|named| key == *named)).then_some(key)
 }
 
 /// Shortens a value in the middle, because long values often differ only at one end.

@@ -1,0 +1,67 @@
+//! The load phase, with the schedule of faults beside it.
+
+use std::sync::Arc;
+
+use results::nemesis::HarnessCpu;
+use results::nemesis::events::Payload;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use workloads::Generator;
+
+use super::{ExecuteError, Phases};
+use crate::engine::plan::driven;
+use crate::engine::run::backlog::HeldBack;
+use crate::engine::run::cpu_usage::Stopwatch;
+use crate::engine::run::load::{FurtherRequests, Load, Renewal};
+use crate::engine::run::pacing::{self, UnderFaults};
+use crate::engine::run::parts;
+use crate::engine::run::releases::{SharedLoad, UntilReleased};
+use crate::engine::run::shared::Fitted;
+use crate::faults::runner::{self, LoadStatus, MAX_EXTENSION};
+
+impl Phases<'_> {
+    pub(super) async fn load_under_faults(
+        &self,
+        load: &mut Load,
+        generator: impl Generator,
+        blocking: Option<SharedLoad>,
+        fault_runtime: &tokio::runtime::Handle,
+    ) -> Result<(), ExecuteError> {
+        let stopwatch = (!self.plan.backend.kind().has_virtual_time()).then(Stopwatch::start);
+        let began = self.recorder.now();
+        let status = Arc::new(LoadStatus::new(pacing::of(self.plan, &self.runner.parts), began));
+        let (stop, stopped) = watch::channel(false);
+        let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
+        let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
+        let limit = self.plan.driven.as_ref().map_or(self.plan.time_limit, |_| driven::LONGEST);
+        let end = began + limit.as_nanos() as u64;
+        let parts = Arc::clone(&self.runner.parts);
+        let generator = HeldBack::new(generator, self.plan, &parts, end);
+        let generator = Fitted::new(generator, self.shared, end);
+        let mut generator = UnderFaults::new(generator, status, end, self.plan, parts, self.patience);
+        let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
+        let mut resharding = JoinSet::new();
+        if let Some(spread) = self.spread.get().cloned() {
+            resharding
+                .spawn_on(spread.follow(Arc::clone(self.cluster), Arc::clone(self.recorder)), fault_runtime);
+        }
+        load.renewal = Renewal::of(self.plan);
+        load.further = FurtherRequests::of(self.plan).filter(|_| parts::delivery(self.plan).is_none());
+        let loaded =
+            load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
+        load.further = None;
+        resharding.shutdown().await;
+        if let Some(stopwatch) = stopwatch {
+            runner::record(self.recorder, HarnessCpu::NAME, stopwatch.stop(), None, None);
+        }
+        let _ = stop.send(true);
+        let delays = faults.await??;
+        let fixed = self.plan.fault_timing.interval.filter(|_| !self.plan.fault_timing.adapts);
+        let mut notes = pacing::notes(&delays, generator.extension(), generator.awaited, fixed);
+        // Such steps have no planned times.
+        notes.retain(|_| !self.plan.schedule.steps.iter().any(|step| step.is_inside_request()));
+        notes.iter().for_each(|note| self.progress.println(note));
+        pacing::record(self.recorder, delays, generator.extension(), &notes);
+        Ok(loaded?)
+    }
+}
