@@ -35,7 +35,7 @@ pub fn main() -> ExitCode {
         Command::Suite(args) => suite::command(&args),
         Command::Merge(args) => merge::command(&args),
         Command::Explain(args) => explain::explain(&args).into(),
-        Command::Report(args) => report::report(&args).into(),
+        Command::Report(args) => report::command(&args).into(),
         Command::Serve(args) => serve::command(&args),
         Command::Hunt(args) => hunt::command(&args),
         Command::Explore(args) => explore::command(&args),

@@ -27,6 +27,7 @@ use crate::faults::kinds::variety::former_name;
 use crate::faults::{FaultClass, NodeSelector, PartitionKind, Pattern};
 use entry::Entry;
 
+const FIRST_NAMES: usize = 4;
 /// All topics, in the order in which they are printed.
 const ALL: [Listing; 9] = [
     Listing::Targets,
@@ -56,10 +57,12 @@ pub(crate) fn command(args: &ListArgs) -> Exit {
         };
         return print_json(&lists.iter().map(json).collect::<Map<String, Json>>());
     }
-    for (i, (topic, entries)) in lists.iter().enumerate() {
-        if lists.len() > 1 {
-            output::out(format_args!("{}{}", if i > 0 { "\n" } else { "" }, title(*topic).to_uppercase()));
-        }
+    if args.what.is_none() {
+        lists.iter().for_each(|(topic, entries)| output::out(overview(*topic, entries).trim_end()));
+        output::note("`stormglass list TOPIC` describes them, as in `stormglass list faults`");
+        return Exit::Valid;
+    }
+    for (topic, entries) in &lists {
         if args.name.is_none() && matches!(topic, Listing::Targets | Listing::Bugs) {
             output::out(entry::table(entries));
             if matches!(topic, Listing::Bugs) {
@@ -73,10 +76,26 @@ pub(crate) fn command(args: &ListArgs) -> Exit {
     Exit::Valid
 }
 
+/// Names all that a run chooses from, and the first few of the other topics.
+fn overview(topic: Listing, entries: &[Entry]) -> String {
+    let is_main = matches!(topic, Listing::Targets | Listing::Workloads | Listing::Faults);
+    let mut names = Vec::from_iter(entries.iter().map(|entry| entry.name.as_str()));
+    if !is_main && names.len() > FIRST_NAMES {
+        names.splice(FIRST_NAMES.., ["…"]);
+    }
+    format!(
+        "{} ({})\n{}",
+        title(topic).to_uppercase(),
+        entries.len(),
+        output::wrap("    ", 4, &names.join(", "))
+    )
+}
+
 /// Returns the entry that has this name, or the contents of the file or target that has it.
 fn named(topic: Listing, name: &str) -> Result<Vec<Entry>, PlanError> {
     if topic == Listing::Targets {
-        return Ok(vec![target(target_by_name(name)?.as_ref())]);
+        let found = target_by_name(name)?;
+        return Ok(vec![with_endpoint_options(target(found.as_ref()), found.as_ref())]);
     }
     let mut all = entries(topic);
     if let Some(place) = all.iter().position(|entry| entry.name == name) {
@@ -109,6 +128,13 @@ fn target(target: &dyn Adapter) -> Entry {
     target.options().iter().fold(entry, |entry, option| {
         entry.with("option", visible(&format!("{}: {}", option.name, option.summary)))
     })
+}
+
+fn with_endpoint_options(entry: Entry, target: &dyn Adapter) -> Entry {
+    let own = target.options();
+    let all = target.about().endpoint_kind.into_iter().flat_map(targets::internal::endpoint_options);
+    let further = all.filter(|option| own.iter().all(|it| it.name != option.name));
+    further.fold(entry, |entry, it| entry.with("endpoints", format!("--opt {}: {}", it.name, it.summary)))
 }
 
 fn workload(name: &str, workload: &dyn Workload) -> Entry {

@@ -12,7 +12,7 @@ use results::store::RunDir;
 use results::store::file::{HISTORY, PLAN};
 use serde_json::Value as Json;
 
-use crate::commands::cli::ReportArgs;
+use crate::commands::cli::{ReportArgs, ReportFlags};
 use crate::drivers::failure_search::shrink::case::run_meant_by;
 use crate::engine::check::{CheckInput, check_history};
 use crate::engine::result_files::write_pages;
@@ -21,16 +21,31 @@ type AnyError = Box<dyn std::error::Error>;
 
 /// Writes `report.html` and `summary.md` from the stored files.
 pub fn report(args: &ReportArgs) -> Exit {
-    match write_report(args) {
-        Ok(path) => {
-            output::out(path);
-            Exit::Valid
-        }
+    command(&ReportFlags { run: args.run.clone(), open: false })
+}
+
+pub(crate) fn command(args: &ReportFlags) -> Exit {
+    let written = write_report(args).inspect(|path| output::out(path));
+    match written.and_then(|path| if args.open { open(&path) } else { Ok(()) }) {
+        Ok(()) => Exit::Valid,
         Err(error) => print_error(Exit::BadInput, &error),
     }
 }
 
-fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
+fn open(report: &str) -> Result<(), AnyError> {
+    let words = std::env::var("BROWSER").ok().and_then(|text| shlex::split(&text)).unwrap_or_default();
+    let program = words.first().map_or("xdg-open", String::as_str);
+    let mut browser = std::process::Command::new(program);
+    let problem = match browser.args(words.iter().skip(1)).arg(std::path::absolute(report)?).status() {
+        Ok(status) if status.success() => return Ok(()),
+        Ok(status) => status.to_string(),
+        Err(error) => error.to_string(),
+    };
+    Err(format!("`{program}` cannot open the report ({problem}); set BROWSER, or use `stormglass serve`")
+        .into())
+}
+
+fn write_report(args: &ReportFlags) -> Result<String, AnyError> {
     let run = run_meant_by(&args.run)?;
     let dir = RunDir::open(&run)?;
     let Loaded { history, results, damage } = load(&dir, &run)?;

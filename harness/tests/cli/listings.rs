@@ -11,6 +11,7 @@ fn list_has_the_same_entries_as_text_and_json() {
     let listed = finish(stormglass(["list", "--json"])).with_code(0).json();
     for title in ["targets", "workloads", "faults", "bugs", "models", "checkers", "consistency", "formats"] {
         assert!(text.contains(&title.to_uppercase()), "{title} in\n{text}");
+        let text = finish(stormglass(["list", title])).with_code(0).stdout;
         let entries = listed[title].as_array().expect(title);
         assert!(!entries.is_empty(), "{title}");
         for entry in entries {

@@ -29,6 +29,7 @@ mod histories;
 mod lookup;
 mod maelstrom;
 mod maintenance;
+mod other_tools;
 mod own_system;
 mod search;
 mod stored_runs;
@@ -54,8 +55,8 @@ pub(crate) use own_system::{Language, Pipeline, SimulatedLanguage};
 pub use own_system::{NewArgs, TryArgs};
 pub(crate) use search::ExploreArgs;
 pub use search::{ConfirmArgs, ShrinkArgs};
-pub(crate) use stored_runs::ServeArgs;
 pub use stored_runs::{ExplainArgs, ReportArgs};
+pub(crate) use stored_runs::{ReportFlags, ServeArgs};
 
 /// Inject faults into a distributed system and check its consistency guarantees
 #[derive(Debug, Parser)]
@@ -84,7 +85,7 @@ pub(crate) enum Command {
     Suite(Box<SuiteArgs>),
     Merge(MergeArgs),
     Explain(ExplainArgs),
-    Report(ReportArgs),
+    Report(ReportFlags),
     Serve(ServeArgs),
     #[command(mut_args = HuntArgs::adapt)]
     Hunt(Box<HuntArgs>),
@@ -134,7 +135,8 @@ pub(crate) fn matches(words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
     if words.iter().any(|word| word == "-h") {
         program = help::with_short_pages(program);
     }
-    let matches = program.try_get_matches_from(words)?;
+    let matches = program.try_get_matches_from_mut(&words);
+    let matches = matches.map_err(|error| other_tools::with_our_flag(error, &program, &words))?;
     matches.subcommand_matches("explore").map(search::require_simulation).transpose()?;
     Ok(matches)
 }

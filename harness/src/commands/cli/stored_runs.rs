@@ -24,6 +24,16 @@ pub struct ExplainArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   stormglass report runs/latest")]
+pub(crate) struct ReportFlags {
+    /// Directory of the run
+    pub(crate) run: PathBuf,
+    /// Open the report with $BROWSER, or else with xdg-open
+    #[arg(long)]
+    pub(crate) open: bool,
+}
+
+/// Regenerate the HTML report of a stored run
+#[derive(Debug, Args)]
 pub struct ReportArgs {
     /// Directory of the run
     pub run: PathBuf,

@@ -32,12 +32,33 @@ pub enum FaultError {
     },
 }
 
+/// The words of Jepsen and Toxiproxy for our classes.
+const SYNONYMS: [(&str, &str); 7] = [
+    ("clock", "skew bump strobe scrambler time"),
+    ("partition", "partitions partitioner split isolate netsplit"),
+    ("pause", "hammer freeze sigstop suspend"),
+    ("kill", "killer sigkill"),
+    ("network", "packet latency delay loss bandwidth"),
+    ("disk", "bitflip corrupt corruption truncate lazyfs"),
+    ("membership", "member members join"),
+];
+
+fn our_word(given: &str, known: &[&str]) -> Option<&'static str> {
+    let is_meant = |ours: &str, theirs: &str| {
+        given.split(['-', '_']).any(|it| it == ours || theirs.split(' ').any(|word| word == it))
+    };
+    SYNONYMS
+        .into_iter()
+        .find(|(ours, theirs)| known.contains(ours) && is_meant(ours, theirs))
+        .map(|(ours, _)| ours)
+}
+
 impl FaultError {
     pub(crate) fn unknown(what: impl Into<String>, given: &str, known: &[&str]) -> Self {
         FaultError::Unknown {
             what: what.into(),
             given: given.to_owned(),
-            hint: did_you_mean(given, known),
+            hint: did_you_mean(our_word(given, known).unwrap_or(given), known),
             known: known.join(", "),
         }
     }
