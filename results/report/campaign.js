@@ -1,4 +1,4 @@
-// The page of a suite: the failures, then a row for each case with a cell for each run.
+// The page of a suite: a row for each case with a cell for each run, then an entry for each defect.
 
 import "./plots.css";
 import "./campaign.css";
@@ -8,12 +8,12 @@ import {actionButton, badge, banner, card, commandBox, knownEntries, linkButton}
 /** @typedef {import("./widgets.js").Tone} Tone */
 /** @typedef {{name: string, category: string, report: ?string, finding?: Finding}} SuiteRun */
 /**
- * @typedef {{rank: number, fails: boolean, title: string, caption: string, sentence: string, promise: ?string, further: string[],
+ * @typedef {{rank: number, fails: boolean, defect: unknown, title: string, caption: string, sentence: string, promise: ?string, further: string[],
  *   others: [SuiteRun, string][], folder: ?string, rerun: string, entries: ?string}} Finding
  */
 /**
  * @typedef {{name: string, command: string, promise: ?string, precedent: string, expected: string, exit_code: number, status: string, share: string,
- *   seconds: ?number, found: string, known: {anomaly: string, until: string, link: string}[], notes: string[], earlier: string,
+ *   seconds: ?number, took: number, found: string, known: {anomaly: string, until: string, link: string}[], notes: string[], earlier: string,
  *   runs: SuiteRun[], controls: SuiteRun[], omitted: number}} Case
  */
 /**
@@ -38,6 +38,7 @@ const CATEGORIES = {
 /** @type {Record<string, Tone>} */
 const STATUS_TONES = {passed: "valid", failed: "invalid", skipped: "neutral"};
 const FIRST_RESULTS = 5;
+const MAX_SEEDS = 30;
 const FIRST_CASES = 200;
 
 const caseHash = (/** @type {Case} */ one) => "#case=" + encodeURIComponent(one.name);
@@ -73,14 +74,36 @@ function describedRuns(cases) {
     .sort((a, b) => a.finding.rank - b.finding.rank);
 }
 
-/** @param {{one: Case, run: SuiteRun, finding: Finding}} result */
-function runResult({one, run, finding}) {
+/** @typedef {{one: Case, run: SuiteRun, finding: Finding}} Result */
+
+/** @param {Result[]} results @returns {Result[][]} those of each defect of each case */
+function byDefect(results) {
+  /** @type {Map<string, Result[]>} */
+  const defects = new Map();
+  for (const result of results) {
+    const key = JSON.stringify([result.one.name, result.run.category, result.finding.defect]);
+    const same = defects.get(key) ?? [];
+    same.push(result);
+    defects.set(key, same);
+  }
+  return [...defects.values()];
+}
+
+/** @param {Result[]} results */
+function seedList(results) {
+  const names = results.slice(0, MAX_SEEDS).map(({one, run}, n) => [n > 0 && ", ", run.report ? el("a", {href: reportLink(one, run.report)}, run.name) : run.name]);
+  return el("p", {class: "small"}, `In ${plural(results.length, "run")}: `, names, results.length > MAX_SEEDS && ", …");
+}
+
+/** @param {Result} result @param {Result[]} same all runs with its defect */
+function runResult({one, run, finding}, same = []) {
   const files = finding.folder ? " · no report; the files are in " + finding.folder : " · the files were not kept";
   return el("article", {class: "run-result"},
     el("div", {class: "run-head"}, categorySign(run.category), el("h3", {}, finding.title),
       run.report && linkButton("Open report", reportLink(one, run.report), {class: "primary no-print"})),
     el("p", {class: "small muted"}, el("a", {href: caseHash(one)}, one.name), " · ", finding.caption, !run.report && files),
     el("p", {}, finding.sentence),
+    same.length > 1 && seedList(same),
     finding.promise && el("p", {class: "small"}, finding.promise),
     finding.further.length > 0 && el("p", {class: "small"}, finding.further.join(" ")),
     finding.others.map(([other, line]) => el("p", {class: "small"}, runCell(one, other), " Another attempt: ", line)),
@@ -125,7 +148,7 @@ function suiteBanner(data) {
 function failuresSection(data) {
   const runs = describedRuns(data.cases).filter(({finding}) => finding.fails), explained = new Set(runs.map(({one}) => one));
   const cases = data.cases.filter(one => one.exit_code !== 0 && !explained.has(one));
-  const items = [...runs.map(result => () => runResult(result)), ...cases.map(one => () => caseResult(one))], list = el("div");
+  const items = [...byDefect(runs).map(same => () => runResult(same[0], same)), ...cases.map(one => () => caseResult(one))], list = el("div");
   const hint = runs.length < data.failed_runs && `${count(runs.length)} of ${plural(data.failed_runs, "run")}; results.json has all`;
   return items.length > 0 && card("failures", "Failures", hint, list, showSome(list, items, FIRST_RESULTS));
 }
@@ -149,6 +172,7 @@ function caseRow(one, hasTrend) {
     el("td", {class: "names"}, link), el("td", {}, statusBadge(one.status)), el("td", {}, one.share.replace(/, flaky$|^skipped$/, "")),
     el("td", {class: "names"}, wrappable(one.expected)), el("td", {}, one.found),
     el("td", {class: "number"}, one.seconds === null ? null : one.seconds.toFixed(1) + " s"),
+    el("td", {class: "number"}, one.took > 0 ? one.took.toFixed(1) + " s" : null),
     el("td", {class: "runs wide"}, el("div", {class: "cells"}, one.runs.map(run => runCell(one, run)), one.controls.length > 0 && note("control"),
       one.controls.map(run => runCell(one, run)), one.omitted > 0 && note(plural(one.omitted, "more run") + " in results.json"))),
     hasTrend && el("td", {class: "wide"}, one.earlier));
@@ -168,7 +192,7 @@ function caseRow(one, hasTrend) {
 /** Returns the section, and a function that opens the case in the address. @param {Suite} data */
 function casesSection(data) {
   const box = el("div"), hasTrend = data.earlier.length > 0;
-  const heads = ["Case", "Result", "As expected", "Expected", "Found", "Detected after", "Runs", ...hasTrend ? ["Earlier"] : []];
+  const heads = ["Case", "Result", "As expected", "Expected", "Found", "Detected after", "Duration", "Runs", ...hasTrend ? ["Earlier"] : []];
   const text = el("input", {type: "search", placeholder: "Name or command", "aria-label": "Search the cases", input: () => show()});
   const statuses = [...new Set(data.cases.map(one => one.status))];
   const status = el("select", {change: () => show()}, el("option", {value: ""}, `all (${count(data.cases.length)})`),
@@ -178,7 +202,7 @@ function casesSection(data) {
     const cases = data.cases.filter(one => ["", one.status].includes(status.value) && `${one.name} ${one.command}`.toLowerCase().includes(wanted))
       .sort((a, b) => Number(b.name === text.value) - Number(a.name === text.value));
     const more = showSome(body, cases.map(one => () => caseRow(one, hasTrend)), FIRST_CASES);
-    const head = el("tr", {}, heads.map(name => el("th", {scope: "col", class: name === "Detected after" && "number"}, name)));
+    const head = el("tr", {}, heads.map(name => el("th", {scope: "col", class: ["Detected after", "Duration"].includes(name) && "number"}, name)));
     box.replaceChildren(cases.length ? fitted(el("table", {}, el("thead", {}, head), body)) : el("p", {class: "muted"}, "No case matches."), more || "");
   };
   const follow = () => {
@@ -213,9 +237,9 @@ function showSuite() {
   const cases = casesSection(data), failures = failuresSection(data), trend = trendSection(data);
   document.getElementById("report")?.replaceChildren(
     el("nav", {"aria-label": "Suite"}, el("div", {}, el("a", {class: "brand", href: "#verdict"}, "Stormglass"),
-      [failures, cases.section, trend].map(part => part && el("a", {href: "#" + part.id}, part.querySelector("h2")?.textContent)),
+      [cases.section, failures, trend].map(part => part && el("a", {href: "#" + part.id}, part.querySelector("h2")?.textContent)),
       ["summary.md", "results.json", "junit.xml"].map(file => el("a", {href: file}, file)))),
-    el("main", {}, suiteBanner(data), failures, cases.section, trend));
+    el("main", {}, suiteBanner(data), cases.section, failures, trend));
   addEventListener("hashchange", cases.follow);
   // A link to the current address changes no hash.
   addEventListener("click", event => event.target instanceof Element && event.target.closest("article a")?.getAttribute("href") === location.hash && cases.follow());

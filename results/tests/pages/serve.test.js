@@ -212,7 +212,8 @@ test("a hunt is listed, and its page leads to the report of its finding", LIMIT,
   assert.match(await page.innerText("#tested tr:has-text('disk:lose-unsynced')"), /1 run failed/);
   await assertAccessible(page);
   await page.getByRole("link", {name: "Open report"}).first().click();
-  await page.getByRole("heading", {name: /^Broken invariant.*Lost set element/}).first().waitFor();
+  // The run has both failures, and the report is about one.
+  await page.getByRole("heading", {level: 1, name: /^(Lost set element|Broken invariant(?!.*Lost set element))/}).waitFor();
 
   // The filter needs a second finding, and a real one would take a longer hunt.
   const folder = join(root, readdirSync(root).find(name => name.startsWith("hunt-")));

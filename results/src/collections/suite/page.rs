@@ -100,6 +100,7 @@ fn of_run(view: &RunView<'_>, worst: Option<usize>) -> Value {
         run["finding"] = json!({
             "rank": view.rank,
             "fails": view.fails,
+            "defect": (view.control, sentence(view.run.anomalies.first().unwrap_or(&finding.title))),
             "title": sentence(&finding.title),
             "caption": view.caption(&finding),
             "sentence": sentence(&finding.sentence),
@@ -140,6 +141,7 @@ fn of_case(view: &CaseView<'_>, earlier: &str) -> Value {
         "status": status(view),
         "share": view.share(),
         "seconds": case.median_seconds(),
+        "took": view.runs.iter().map(|it| it.run.took).sum::<f64>(),
         "found": sentence(&view.found()),
         "known": case.known,
         "notes": view.notes().iter().map(|note| sentence(note)).collect::<Vec<_>>(),
