@@ -10,6 +10,7 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -72,7 +73,7 @@ impl TlsConfig {
         }
         let verifier = MemberVerifier::new(roots, trusted, provider())?;
         let builder = with_usual_versions()?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-        let config = match identity {
+        let mut config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
                 let secret = PrivateKeyDer::from_pem_slice(&pem(key)?)
@@ -83,6 +84,8 @@ impl TlsConfig {
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
             }
         };
+        // A resumed session shows no certificate, so one that has expired since would pass.
+        config.resumption = Resumption::disabled();
         Ok(TlsConfig { config: Arc::new(config), server_name: None })
     }
 
