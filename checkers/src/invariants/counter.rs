@@ -32,6 +32,7 @@ use crate::verdicts::exercise::{Accesses, Exercise};
 use crate::verdicts::particulars::Particulars;
 use crate::verdicts::verdict::CheckResult;
 
+pub(super) const NOTHING_ADDED: &str = "nothing was added to the counter";
 const ALGORITHM: &str = "counter";
 
 /// Checks each read of a counter against a lower and an upper bound.
@@ -271,7 +272,7 @@ impl CounterBounds {
             } else if reads == 0 {
                 Some("no read succeeded, so the counter was never observed")
             } else if adds == 0 {
-                Some("nothing was added to the counter")
+                Some(NOTHING_ADDED)
             } else {
                 None
             };

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::answers::without_key;
 use super::convergence::{NOT_UPDATED, has_acknowledged_update, unread_key};
+use super::counter::NOTHING_ADDED;
 use super::final_reads::Marks;
 use super::lock_safety::notices;
 use super::shape::{Numbering, Undecided, decode_error, or_unknown};
@@ -342,7 +343,8 @@ impl PerKeyChecker {
                 }
                 let outcome = self.check_key(history, split, number, &split.share(number, budget));
                 let outcome = outcome.map(|result| {
-                    let is_not_updated = result.verdict == Verdict::Unknown && result.reason == NOT_UPDATED;
+                    let is_not_updated = result.verdict == Verdict::Unknown
+                        && [NOT_UPDATED, NOTHING_ADDED].contains(&result.reason.as_str());
                     let is_untested = is_untested(&result);
                     let verdict = if is_not_updated || is_untested { Verdict::Valid } else { result.verdict };
                     if is_untested && let Ok(mut totals) = totals.lock() {

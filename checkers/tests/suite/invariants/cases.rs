@@ -192,6 +192,9 @@ fn counter() {
             "0 invoke add 5\n0 ok add 5\n1 invoke decrement 3\n1 info decrement 3\n0 invoke read\n0 ok read {n}"
         )
     };
+    let idle_key = "0 invoke add [1,5]\n0 ok add [1,5]\n0 invoke read [1,null]\n0 ok read [1,5]\n\
+                    0 invoke read [2,null]\n0 ok read [2,0]";
+    assert_cases("per-key-counter", &[("a key without additions", Valid, "", idle_key)]);
     assert_cases(
         "counter",
         &[
