@@ -20,6 +20,7 @@ use checkers::History;
 
 use crate::judgement::failure::Failure;
 use crate::judgement::kind::FailureKind;
+use crate::judgement::service::stalls::Stalls;
 use crate::record::check_results::Recovery;
 use crate::record::final_wait::FinalWaitEvent;
 use crate::record::nemesis::events::phase;
@@ -33,7 +34,7 @@ use parts::Standing;
 /// Concludes from the waits of a run. A later wait was for a further part, and cannot undo a failure.
 pub fn recorded(log: &NemesisLog) -> Recovery {
     let conclude = |mark: &Mark| match RecoveryWait::of(mark) {
-        Some(wait) => wait.conclusion(log),
+        Some(wait) => unless_stalled(wait.conclusion(log), mark.time, log),
         // Version 0.5 and earlier recorded only their conclusion.
         None => serde_json::to_value(&mark.value).and_then(serde_json::from_value).unwrap_or_else(|_| {
             Recovery { reason: "the recovery event is unreadable".to_owned(), ..Recovery::default() }
@@ -41,6 +42,18 @@ pub fn recorded(log: &NemesisLog) -> Recovery {
     };
     let all = log.marks_of::<Recovery>().map(conclude);
     all.max_by_key(|recovery| recovery.recovered == Some(false)).unwrap_or_default()
+}
+
+/// Requests time out while the harness does not run, so a wait that was mostly such time accuses nobody.
+fn unless_stalled(recovery: Recovery, end: u64, log: &NemesisLog) -> Recovery {
+    let waited = (recovery.seconds.unwrap_or(0.0) * 1e9) as u64;
+    let start = end.saturating_sub(waited);
+    if recovery.recovered != Some(false) || Stalls::of(log, waited).remainder(start, end) >= (end - start) / 4
+    {
+        return recovery;
+    }
+    let reason = format!("{}. The harness itself was stalled, which can explain that", recovery.reason);
+    Recovery { recovered: None, reason, ..recovery }
 }
 
 /// What alone has not recovered, although every client gets answers.
@@ -148,4 +161,22 @@ fn main_error(history: &History, log: &NemesisLog) -> Option<String> {
         }
     }
     counts.into_values().max_by_key(|(count, _)| *count).map(|(_, error)| error.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::history;
+
+    #[test]
+    fn only_a_stall_for_most_of_the_wait_prevents_an_accusation() {
+        for (began, expected) in [(6_000_000_000_u64, None), (7_500_000_000, Some(false))] {
+            let stall = format!(
+                r#"{{"time":8000000000,"process":"nemesis","type":"info","f":"harness-stall","value":{{"began":{began}}}}}"#
+            );
+            let failed = Recovery { recovered: Some(false), seconds: Some(4.0), reason: String::new() };
+            let log = NemesisLog::of(&history(&stall));
+            assert_eq!(unless_stalled(failed, 10_000_000_000, &log).recovered, expected);
+        }
+    }
 }
