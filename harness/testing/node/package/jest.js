@@ -2,11 +2,13 @@
 "use strict";
 
 const { afterAll, afterEach, beforeAll, beforeEach, expect, test } = require("@jest/globals");
-const { Deployments } = require("./lib/deployment.js");
+const { Deployments, SUITE_TARGET } = require("./lib/deployment.js");
 const { CallSite, StormglassError, annotate, section } = require("./lib/failure.js");
 const { announceSkip, whySkipped } = require("./lib/program.js");
 const { createStorm } = require("./lib/storm.js");
 const { UNLIMITED_MS, within } = require("./lib/waiting.js");
+
+/** @typedef {import("./lib/types.js").Target} Target */
 
 // JEST_WORKER_ID is also set without workers.
 const isWorkerProcess = /jest-worker.*processChild/.test(process.argv[1]);
@@ -66,13 +68,13 @@ function skipBlock() {
   Promise.resolve(circus().currentDescribeBlock).then(skip);
 }
 
-/** @type {(target: string | URL, options?: import("./lib/types.js").SuiteOptions) => object} */
+/** @type {(target?: Target, options?: import("./lib/types.js").SuiteOptions) => object} */
 function useStormglass(target, options = {}) {
   const adviceOnConcurrency = "concurrent tests need `stormTest(target).concurrent`";
-  const deployments = new Deployments(target, options, { isWorkerProcess, adviceOnConcurrency });
+  const deployments = new Deployments(target ?? SUITE_TARGET, options, { isWorkerProcess, adviceOnConcurrency });
   const file = expect.getState().testPath;
   if (whySkipped()) skipBlock();
-  if (options.shared) {
+  if (deployments.options.shared) {
     beforeAll(() => deployments.startShared(file), UNLIMITED_MS);
     declareLast(afterAll, () => deployments.stopShared());
   }
@@ -88,8 +90,9 @@ function useStormglass(target, options = {}) {
   return createStorm(() => deployments.current());
 }
 
-/** @type {(target: string | URL, options?: import("./lib/types.js").SuiteOptions) => Function} */
+/** @type {(target: Target, options?: import("./lib/types.js").SuiteOptions) => Function} */
 function stormTest(target, options = {}) {
+  if (target === undefined) throw new StormglassError("`stormTest` needs a target; for that of `globalSetup`, call `useStormglass()`");
   if (options.shared) throw new StormglassError("`shared` needs `useStormglass`");
   const deployments = new Deployments(target, options, { isWorkerProcess });
   const file = expect.getState().testPath;

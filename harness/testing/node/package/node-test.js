@@ -24,6 +24,7 @@ const skipReasons = new WeakMap();
 /** Adds a hook to the file, whichever block is running. */
 const afterFile = AsyncResource.bind((/** @type {() => void} */ hook) => after(hook));
 
+/** @typedef {import("./lib/types.js").Target} Target */
 /** @typedef {any} Context A `TestContext`. Its declared type lacks `error`. */
 
 /** @param {Context} t */
@@ -136,7 +137,7 @@ async function stopShared(deployments) {
   }
 }
 
-/** @type {(t: Context, target: string | URL, options?: import("./lib/types.js").SuiteOptions) => Promise<object>} */
+/** @type {(t: Context, target: Target, options?: import("./lib/types.js").SuiteOptions) => Promise<object>} */
 async function stormglass(t, target, options = {}) {
   if (typeof t?.after !== "function") {
     throw new StormglassError('the first argument must be the context of a test, as in stormglass(t, "redis")');
@@ -153,7 +154,7 @@ async function stormglass(t, target, options = {}) {
   return createStorm(() => test);
 }
 
-/** @type {(target: string | URL, options?: import("./lib/types.js").SuiteOptions) => object} */
+/** @type {(target: Target, options?: import("./lib/types.js").SuiteOptions) => object} */
 function useStormglass(target, options = {}) {
   const deployments = new Deployments(target, options, RUNNER);
   const reason = whySkipped();

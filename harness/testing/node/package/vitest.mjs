@@ -2,7 +2,7 @@
 
 import { isMainThread } from "node:worker_threads";
 import { beforeAll, beforeEach, expect, test } from "vitest";
-import { Deployments } from "./lib/deployment.js";
+import { Deployments, SUITE_TARGET } from "./lib/deployment.js";
 import { annotate } from "./lib/failure.js";
 import { announceSkip, whySkipped } from "./lib/program.js";
 import { createStorm } from "./lib/storm.js";
@@ -13,6 +13,7 @@ export { StormglassError } from "./lib/failure.js";
 const ADVICE = "concurrent tests need `stormTest(target)` without `shared`";
 
 /** @typedef {import("./lib/types.js").SuiteOptions} SuiteOptions */
+/** @typedef {import("./lib/types.js").Target} Target */
 
 /** Vitest 4.1 has moved this function. A literal name would be resolved also where the old module is gone. */
 async function importGetCurrentSuite(oldModule = "vitest/suite") {
@@ -38,15 +39,15 @@ function skipBlock() {
 }
 
 /**
- * @param {string | URL} target
+ * @param {Target | undefined} target
  * @param {SuiteOptions} options
  * @param {string} [adviceOnConcurrency]
  */
 function declare(target, options, adviceOnConcurrency) {
-  const deployments = new Deployments(target, options, { isWorkerProcess: isMainThread, adviceOnConcurrency });
+  const deployments = new Deployments(target ?? SUITE_TARGET, options, { isWorkerProcess: isMainThread, adviceOnConcurrency });
   if (whySkipped()) {
     announceSkip();
-  } else if (options.shared) {
+  } else if (deployments.options.shared) {
     beforeAll(async () => {
       await deployments.startShared(expect.getState().testPath);
       // Vitest calls this after the `afterAll` hooks, whichever order is configured for those.
@@ -100,7 +101,7 @@ function begin(deployments, { task, onTestFinished }) {
   return beginning;
 }
 
-/** @type {(target: string | URL, options?: SuiteOptions) => object} */
+/** @type {(target?: Target, options?: SuiteOptions) => object} */
 export function useStormglass(target, options = {}) {
   const deployments = declare(target, options, ADVICE);
   if (whySkipped()) skipBlock();
@@ -112,9 +113,9 @@ export function useStormglass(target, options = {}) {
   return createStorm(() => deployments.current());
 }
 
-/** @type {(target: string | URL, options?: SuiteOptions) => Function} */
+/** @type {(target?: Target, options?: SuiteOptions) => Function} */
 export function stormTest(target, options = {}) {
-  const deployments = declare(target, options, options.shared ? ADVICE : undefined);
+  const deployments = declare(target, options, options.shared || !target ? ADVICE : undefined);
   // A fixture starts within the timeout of its first user, so this hook asks for it before the test does.
   /** @type {(context: {storm: unknown}) => void} */
   const request = ({ storm }) => void storm;

@@ -74,6 +74,10 @@ test("TypeScript finds the declarations from ESM and CommonJS", async (t) => {
     import { test } from "node:test";
     import { stormglass } from "stormglass/node-test";
     import { stormTest, useStormglass, type Storm } from "stormglass/${runner}";
+    import { globalSetup, start } from "stormglass/setup";
+    export default globalSetup({ db: "env:DATABASE_URL" }, { env: { DATABASE_URL: "{{ url }}" } }, async () => {});
+    start(async () => ["127.0.0.1:1"]).then((storm) => storm.stop());
+    const ofSuite: Storm = useStormglass();
     const shared: Storm = useStormglass("redis", { shared: true });
     test("own", async (t) => (await stormglass(t, "redis", { nodes: 3 })).recover());
     stormTest("redis").concurrent("fixture", async ({ storm }) => {

@@ -1,21 +1,8 @@
 import assert from "node:assert/strict";
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { test } from "node:test";
-import { NODE, Project, RUNNERS, includes } from "./project.mjs";
+import { NODE, RUNNERS, includes, onMac } from "./project.mjs";
 
 const REASON = "Stormglass needs Linux, and this is darwin";
-
-/** Only the library sees the other platform, because the runners would look for their own native modules. */
-function onMac(t, runner, CI) {
-  const project = new Project(t, runner);
-  Object.assign(project.env, { STORMGLASS: undefined, CI });
-  const library = join(project.path, "node_modules/stormglass");
-  cpSync(join(process.env.PROJECTS, "node_modules/stormglass"), library, { recursive: true });
-  const file = join(library, "lib/program.js");
-  writeFileSync(file, readFileSync(file, "utf8").replaceAll("process.platform", '"darwin"'));
-  return project;
-}
 
 for (const runner of RUNNERS) {
   const own =

@@ -11,7 +11,7 @@ const PATIENCE_MS = 120_000;
 const FIXTURES = join(import.meta.dirname, "fixtures");
 export const bin = (name) => join(process.env.PROJECTS, "node_modules/.bin", name);
 
-const ESM = 'import assert from "node:assert/strict"; import { announce, ask, awaitFile } from "./client.cjs";';
+const ESM = 'import assert from "node:assert/strict"; import { announce, app, ask, awaitFile } from "./client.cjs";';
 export const NODE = {
   name: "node:test",
   suffix: "test.mjs",
@@ -30,7 +30,7 @@ export const JEST = {
   command: [bin("jest"), "--json", "--outputFile=results.json", "--transform={}", "--cacheDirectory=cache"],
   processes: ["--maxWorkers=2"],
   threads: ["--maxWorkers=2", "--workerThreads"],
-  imports: `const assert = require("node:assert/strict"); const { announce, ask, awaitFile } = require("./client.cjs");
+  imports: `const assert = require("node:assert/strict"); const { announce, app, ask, awaitFile } = require("./client.cjs");
     const { stormTest, useStormglass } = require("stormglass/jest"); jest.setTimeout(60000);
     const equal = (a, b) => expect(a).toEqual(b); const timed = (name, timeout, body) => test(name, body, timeout);`,
 };
@@ -102,6 +102,14 @@ export class Project {
     this.write(`${name}.${this.runner.suffix}`, `${this.runner.imports}\n${source}`);
   }
 
+  /** `source` has the arguments of `globalSetup`. */
+  globalSetup(source, config = {}) {
+    const settings = JSON.stringify({ globalSetup: "./setup.mjs", ...config });
+    this.write("setup.mjs", `import { globalSetup } from "stormglass/setup"; export default globalSetup(${source});`);
+    if (this.runner === JEST) this.write("jest.config.json", settings);
+    else this.write("vitest.config.mjs", `export default { test: ${settings} };`);
+  }
+
   /** Returns `FILE:LINE` of the line with this text. */
   placeOf(text) {
     const file = `it.${this.runner.suffix}`;
@@ -149,6 +157,17 @@ export class Project {
     const environment = (pid) => unlessGone(() => fs.readFileSync(`/proc/${pid}/environ`, "utf8"), "");
     return pids.filter((pid) => environment(pid).includes(`PROJECT_MARKER=${this.path}\0`));
   }
+}
+
+/** Only the library sees the other platform, because the runners would look for their own native modules. */
+export function onMac(t, runner, CI) {
+  const project = new Project(t, runner);
+  Object.assign(project.env, { STORMGLASS: undefined, CI });
+  const library = join(project.path, "node_modules/stormglass");
+  fs.cpSync(join(process.env.PROJECTS, "node_modules/stormglass"), library, { recursive: true });
+  const file = join(library, "lib/program.js");
+  fs.writeFileSync(file, fs.readFileSync(file, "utf8").replaceAll("process.platform", '"darwin"'));
+  return project;
 }
 
 export function includes(text, part) {

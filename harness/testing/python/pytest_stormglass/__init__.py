@@ -14,6 +14,10 @@
 | `waiting` | `eventually` |
 | `plugin` | the fixtures, and the sharing of deployments |
 | `marker` | turns the marker into a command line |
+| `setting` | reads the project-wide setting |
+| `suite` | starts that setting's deployment before the application is imported |
+| `environment` | sets the application's variables |
+| `django_connections` | lets Django clean up after a fault |
 | `judging` | merges pytest's result of a test with that of Stormglass |
 | `deployment` | the start, the tests and the stop of one system |
 | `link` | the process `stormglass drive` and its pipes |

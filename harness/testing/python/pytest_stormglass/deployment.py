@@ -24,6 +24,8 @@ class Deployment:
         #: The blocks that this test has created and not entered, each with its fault.
         self.unused_blocks: dict[object, str] = {}
         self.nodes: list[str] = []
+        #: Whether a fault was injected since the last `settle`.
+        self.is_disturbed = False
         self._start = self.link.send("start", protocol=PROTOCOL, watch=watch)
         self._begin: Request | None = None
         self._end: Request | None = None
@@ -49,6 +51,15 @@ class Deployment:
                 self.end(None, stop=False)
             elif self._end:
                 self._end.wait(END_SECONDS)
+
+    def settle(self) -> None:
+        """Protects a test that does not `begin` from a fault that a timeout or a teardown has left."""
+        self._finish_interrupted_test()
+        self.discard_faults()
+        self.is_disturbed = False
+        # The test of the fault has reported a server that does not recover.
+        with contextlib.suppress(StormglassError):
+            self.link.send("recover").wait(END_SECONDS)
 
     def discard_faults(self) -> None:
         """A fault that has met no traffic must not fail a skipped test. The second call takes that complaint."""

@@ -45,6 +45,7 @@ class AsyncFault(_Injected):
 
 
 def inject(deployment: Deployment, text: str, when: str | None) -> Fault:
+    deployment.is_disturbed = True
     request = deployment.link.send("inject", fault=text, when=when)
     try:
         return Fault(deployment, request.wait())
@@ -54,6 +55,7 @@ def inject(deployment: Deployment, text: str, when: str | None) -> Fault:
 
 
 async def inject_async(deployment: Deployment, text: str, when: str | None) -> AsyncFault:
+    deployment.is_disturbed = True
     request = deployment.link.send("inject", fault=text, when=when)
     try:
         return AsyncFault(deployment, await request.wait_async())

@@ -16,6 +16,7 @@ from concurrent import futures
 from pathlib import Path
 from typing import Any
 
+from .environment import original_environment
 from .program import installed_program
 
 # pytest leaves out the frames of such a module, so an error points at the user's line.
@@ -95,6 +96,7 @@ class Link:
             self._process = subprocess.Popen(
                 [program, "drive", *arguments],
                 cwd=directory,
+                env=original_environment(),
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=self._stderr,

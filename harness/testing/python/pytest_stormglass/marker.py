@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
-from dataclasses import dataclass
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -17,8 +18,9 @@ __tracebackhide__ = True
 # From the narrowest to the widest.
 SCOPES = ("function", "class", "module", "session")
 EXAMPLE = '@pytest.mark.stormglass("redis")'
+FIXTURE = re.compile(r"(?<![^\s=])fixture:([^\W\d]\w*)(?!\S)")
 KEYWORDS: dict[str, tuple[tuple[type, ...], str]] = {
-    "target": ((str, os.PathLike), "a name or a path"),
+    "target": ((str, os.PathLike, list, tuple, Mapping), "a name, a path, or a list or dict of running servers"),
     "scope": ((str,), "a string"),
     "workload": ((str, os.PathLike), "a name or a path"),
     "nodes": ((int,), "a number"),
@@ -39,16 +41,41 @@ class Marker:
     has_workload: bool
 
 
-def read_marker(test: pytest.Item) -> Marker:
+def check_pytest_version(subject: str) -> None:
     if getattr(pytest, "version_tuple", ())[:2] < (7, 2):
-        raise StormglassError(f"the marker needs pytest 7.2 or later, and this is {pytest.__version__}; upgrade it")
-    given = _keywords(test)
+        raise StormglassError(f"{subject} needs pytest 7.2 or later, and this is {pytest.__version__}; upgrade it")
+
+
+def read_marker(test: pytest.Item, default: Marker | None) -> Marker:
+    check_pytest_version("the marker")
+    mark = test.get_closest_marker("stormglass")
+    if default and (mark is None or not (mark.args or mark.kwargs)):
+        return default
+    if mark is None:
+        raise StormglassError(
+            f"{test.name} has no target; add a marker such as {EXAMPLE}, "
+            "or give all tests one with the setting `stormglass = redis` in pytest's configuration"
+        )
+    return build_marker(_keywords(mark), [test.path.parent, test.config.rootpath])
+
+
+def resolve_fixtures(marker: Marker, request: pytest.FixtureRequest) -> Marker:
+    """Replaces each `fixture:NAME` in the target with the address that this fixture returns."""
+
+    def address(found: re.Match[str]) -> str:
+        return _server(request.getfixturevalue(found[1]), f"the value of the fixture `{found[1]}`")
+
+    target, *flags = marker.arguments
+    return replace(marker, arguments=(FIXTURE.sub(address, target), *flags))
+
+
+def build_marker(given: Mapping[str, Any], bases: Sequence[Path]) -> Marker:
     scope = given.get("scope", "function")
     if scope not in SCOPES:
         raise StormglassError(f"unknown scope `{scope}`; expected one of: {', '.join(SCOPES)}")
-    arguments = [_locate(given["target"], test)]
+    arguments = [_target(given["target"], bases)]
     if "workload" in given:
-        arguments.append(f"--workload={_locate(given['workload'], test)}")
+        arguments.append(f"--workload={_locate(given['workload'], bases)}")
     if "nodes" in given:
         arguments.append(f"--nodes={given['nodes']}")
     if faults := given.get("faults"):
@@ -65,10 +92,7 @@ def read_marker(test: pytest.Item) -> Marker:
     return Marker(tuple(arguments), scope, has_workload="workload" in given)
 
 
-def _keywords(test: pytest.Item) -> dict[str, Any]:
-    mark = test.get_closest_marker("stormglass")
-    if mark is None:
-        raise StormglassError(f"{test.name} has no target; add a marker such as {EXAMPLE}")
+def _keywords(mark: pytest.Mark) -> dict[str, Any]:
     given = {name: value for name, value in mark.kwargs.items() if value is not None}
     targets = [*mark.args, given["target"]] if "target" in given else mark.args
     if len(targets) != 1:
@@ -83,14 +107,32 @@ def _keywords(test: pytest.Item) -> dict[str, Any]:
     return given
 
 
-def _locate(name: str | os.PathLike[str], test: pytest.Item) -> str:
+def _target(given: str | os.PathLike[str] | Sequence[object] | Mapping[str, object], bases: Sequence[Path]) -> str:
+    if isinstance(given, str) and "://" in given:
+        return given
+    if isinstance(given, (str, os.PathLike)):
+        return _locate(given, bases)
+    if not given:
+        raise StormglassError("the target has no servers; give at least one URL or HOST:PORT")
+    if isinstance(given, Mapping):
+        return " ".join(f"{name}={_server(where, f'the server `{name}`')}" for name, where in given.items())
+    return " ".join(_server(where, "each server") for where in given)
+
+
+def _server(where: object, subject: str) -> str:
+    # The value is not shown, because it can have a password.
+    if not isinstance(where, str) or not re.fullmatch(r"\S+:\S+", where):
+        raise StormglassError(f"{subject} must be a string without spaces: a URL, HOST:PORT or env:VARIABLE")
+    return where
+
+
+def _locate(name: str | os.PathLike[str], bases: Sequence[Path]) -> str:
     """Makes a path absolute, so that it does not matter where pytest was started."""
     # This is the rule of the command line: a directory called `redis` does not hide the built-in target.
     if isinstance(name, str):
         is_path = "/" in name or name in (".", "..") or name.endswith((".toml", ".yaml", ".yml"))
         if not is_path:
             return name
-    bases = (test.path.parent, test.config.rootpath)
     candidates = list(dict.fromkeys(os.path.abspath(base / name) for base in bases))
     found = [path for path in candidates if os.path.exists(path)]
     if not found:

@@ -8,12 +8,14 @@ from typing import Any, TypeVar, cast
 
 import pytest
 
+from . import django_connections
 from .deployment import Deployment
 from .judging import Judging, RunningTest
 from .link import StormglassError
-from .marker import KEYWORDS, SCOPES, Marker, read_marker
+from .marker import KEYWORDS, SCOPES, Marker, read_marker, resolve_fixtures
 from .program import is_in_ci, why_unsupported
 from .storm import Storm
+from .suite import EarlyStart, Suite
 
 __tracebackhide__ = True
 
@@ -28,12 +30,24 @@ class Deployments:
     #: pytest does not tell a fixture of a wider scope which test it is set up for.
     current_test: pytest.Item
 
-    def __init__(self) -> None:
+    def __init__(self, suite: Suite) -> None:
+        self._suite = suite
         self._running: dict[tuple[object, Marker], Deployment] = {}
+        #: The deployment of the setting, once a test or a fixture has asked for it.
+        self._default: Deployment | None = None
 
-    def get(self, test: pytest.Item, marker: Marker) -> Deployment:
+    def get(self, test: pytest.Item, marker: Marker, request: pytest.FixtureRequest) -> Deployment:
         if reason := why_unsupported():
+            if not is_in_ci():
+                # A fixture has asked with `getfixturevalue`, as those of pytest-django do.
+                pytest.skip(reason)
             raise StormglassError(f"{reason} (not skipped, because CI is set)")
+        if marker != self._suite.marker:
+            return self._start(test, resolve_fixtures(marker, request))
+        self._default = self._suite.deployment or self._start(test, resolve_fixtures(marker, request))
+        return self._default
+
+    def _start(self, test: pytest.Item, marker: Marker) -> Deployment:
         owner = _owner(test, marker.scope)
         key = (owner, marker)
         if key not in self._running:
@@ -54,6 +68,18 @@ class Deployments:
             item.add_marker(pytest.mark.skip(reason=reason))
         yield
 
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_teardown(self) -> Generator[None, Any, None]:
+        self._settle()
+        yield
+        # A fixture can inject a fault in its teardown.
+        self._settle()
+
+    def _settle(self) -> None:
+        if self._default and self._default.is_disturbed:
+            self._default.settle()
+            django_connections.close_broken()
+
     def pytest_keyboard_interrupt(self) -> None:
         for deployment in self._running.values():
             deployment.abandon()
@@ -64,7 +90,7 @@ class Deployments:
             deployment.link.close()
 
 
-def _plugin(request: pytest.FixtureRequest, kind: type[T]) -> T:
+def _plugin(request: pytest.FixtureRequest | pytest.Item, kind: type[T]) -> T:
     """pytest 6 has no `Config.stash`, and installing the wheel must not break the other tests of its users."""
     return cast(T, request.config.pluginmanager.get_plugin(f"stormglass-{kind.__name__}"))
 
@@ -84,25 +110,50 @@ def _stop(deployment: Deployment) -> None:
         pytest.fail(f"the final check of the deployment has failed\n{outcome['text']}", pytrace=False)
 
 
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
+    parser.addini(
+        "stormglass",
+        "The deployment of all tests without a marker, in lines such as `target = postgres` and "
+        "`env.DATABASE_URL = {{ url }}`",
+        type="linelist",
+    )
+    suite = Suite()
+    for plugin in (suite, EarlyStart(suite)):
+        pluginmanager.register(plugin, f"stormglass-{type(plugin).__name__}")
+
+
+def pytest_plugin_registered(plugin: object, manager: pytest.PytestPluginManager) -> None:
+    """The latest plugin runs first, but after those with `tryfirst`. That is the place of `EarlyStart`."""
+    name = "stormglass-EarlyStart"
+    start = manager.get_plugin(name)
+    if start and plugin is not start and hasattr(plugin, "pytest_load_initial_conftests"):
+        manager.unregister(start)
+        manager.register(start, name)
+
+
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
         f"stormglass({', '.join(KEYWORDS)}): start a built-in target, a target file or a Compose project for the "
         "fixture `storm`. With the scope class, module or session, tests with equal markers share it.",
     )
-    for kind in (Deployments, Judging):
-        config.pluginmanager.register(kind(), f"stormglass-{kind.__name__}")
+    suite = cast(Suite, config.pluginmanager.get_plugin("stormglass-Suite"))
+    # If a conftest.py has loaded this plugin, it has missed the early start.
+    suite.load(config)
+    for plugin in (Deployments(suite), Judging()):
+        config.pluginmanager.register(plugin, f"stormglass-{type(plugin).__name__}")
 
 
 def _is_fault_test(test: pytest.Item) -> bool:
     is_marked = test.get_closest_marker("stormglass") is not None
-    return is_marked or any(name in getattr(test, "fixturenames", ()) for name in SHARED_FIXTURES)
+    fixtures = ("storm", *SHARED_FIXTURES) if _plugin(test, Suite).marker else SHARED_FIXTURES
+    return is_marked or any(name in getattr(test, "fixturenames", ()) for name in fixtures)
 
 
 def _begin(request: pytest.FixtureRequest) -> Storm:
     test = request.node
-    marker = read_marker(test)
-    deployment = _plugin(request, Deployments).get(test, marker)
+    marker = read_marker(test, _plugin(request, Suite).marker)
+    deployment = _plugin(request, Deployments).get(test, marker, request)
     for name in SHARED_FIXTURES:
         if name in request.fixturenames and request.getfixturevalue(name)._deployment is not deployment:
             raise StormglassError(
@@ -110,6 +161,8 @@ def _begin(request: pytest.FixtureRequest) -> Storm:
                 "give both tests the same marker, or use a fixture of a narrower scope"
             )
     deployment.begin(test.nodeid)
+    if marker == _plugin(request, Suite).marker:
+        django_connections.protect_test_case(request.instance, deployment)
     # Only the stop checks a workload. Without one, the servers stay for the teardown of the user's fixtures.
     stops = marker.has_workload and _owner(test, marker.scope) is test
     _plugin(request, Judging).running = RunningTest(test, deployment, stops_deployment=stops)
@@ -119,13 +172,13 @@ def _begin(request: pytest.FixtureRequest) -> Storm:
 def _share(request: pytest.FixtureRequest) -> Storm:
     deployments = _plugin(request, Deployments)
     test = deployments.current_test
-    marker = read_marker(test)
+    marker = read_marker(test, _plugin(request, Suite).marker)
     if SCOPES.index(marker.scope) < SCOPES.index(request.scope):
         raise StormglassError(
             f'`{request.fixturename}` would outlive the deployment of {test.name}; set scope="{request.scope}" '
             "in its marker"
         )
-    return Storm(deployments.get(test, marker))
+    return Storm(deployments.get(test, marker, request))
 
 
 def _plainly(make: Callable[[pytest.FixtureRequest], Storm], request: pytest.FixtureRequest) -> Storm:
@@ -148,7 +201,7 @@ def _stormglass(request: pytest.FixtureRequest) -> Iterator[Storm | None]:
 
 @pytest.fixture
 def storm(request: pytest.FixtureRequest, _stormglass: Storm | None) -> Storm:
-    """The system that the marker `stormglass` names, ready and without faults."""
+    """The system that the marker or the setting `stormglass` names, ready and without faults."""
     return _stormglass or _plainly(_begin, request)
 
 

@@ -56,6 +56,9 @@ class Project:
         (self.path / name).parent.mkdir(exist_ok=True)
         (self.path / name).write_text(text)
 
+    def setting(self, *lines):
+        self.write("pytest.ini", SETTINGS + "\n    ".join(["stormglass =", *lines]))
+
     def tests(self, source, name="test_it.py"):
         self.write(name, IMPORTS + textwrap.dedent(source))
 

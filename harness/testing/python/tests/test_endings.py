@@ -77,6 +77,16 @@ def test_nothing_is_left(project, ending, fault, scope, workers):
         assert f"active faults: {fault}" in project.output()
 
 
+@pytest.mark.parametrize("workers", [0, 1])
+def test_nothing_of_the_setting_is_left_after_sigkill(project, workers):
+    project.setting("redis", "env.REDIS_URL = {{ url }}")
+    project.tests(TEST.format(fault="pause=10m", scope="session"))
+    project.start(f"-n{workers}")
+    eventually((project.path / "in-force").exists, within=60)
+    project.runner.kill()
+    eventually(lambda: not project.processes(), within=60)
+
+
 def test_fixtures_can_clean_up_after_ctrl_c_in_a_long_fault(project):
     project.tests("""
         @pytest.fixture

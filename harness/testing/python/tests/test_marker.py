@@ -6,6 +6,8 @@ REFUSED = {
     '"redis", scope="all"': "unknown scope `all`",
     '"redis", args="--seed 1"': "`args` must be a list",
     '"redis", args=["--no-such-flag"]': "--no-such-flag",
+    "[]": "has no servers",
+    '{"db": 5432}': "the server `db` must be a string",
     '"rediss"': "rediss",
     '"missing.toml"': "cannot find `missing.toml`; looked for /",
 }

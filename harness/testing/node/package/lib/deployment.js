@@ -4,11 +4,14 @@
 const { CallSite, describeFailure } = require("./failure.js");
 const { Link } = require("./link.js");
 const { commandLine, validate } = require("./options.js");
+const { SuiteLink } = require("./suite/worker.js");
 const { within } = require("./waiting.js");
 
 const PROTOCOL = 1;
 // This guards against a process that hangs. Stormglass has its own limits for recovery and checks.
 const END_MS = 900_000;
+/** Stands for the deployment of the global set-up. */
+const SUITE_TARGET = Symbol("suite");
 
 /** The time in which calls belong together: one test, or the hooks of a shared deployment. */
 class Span {
@@ -20,7 +23,7 @@ class Span {
   aborted = new Map();
 
   /**
-   * @param {Link} link
+   * @param {Link | SuiteLink} link
    * @param {string[]} nodes
    * @param {string} file
    */
@@ -86,23 +89,25 @@ class Deployments {
   #starting;
 
   /**
-   * @param {string | URL} target
+   * @param {import("./types.js").Target | symbol} target
    * @param {import("./types.js").SuiteOptions} options
    * @param {{isWorkerProcess: boolean, adviceOnConcurrency?: string}} runner The advice forbids concurrent tests.
    */
   constructor(target, options, runner) {
-    validate(target, options);
+    if (target !== SUITE_TARGET) validate(target, options);
+    else if (Object.keys(options).length > 0) throw this.site.error("options need a target; name one, or give them to `globalSetup`");
     this.target = target;
-    this.options = options;
+    this.options = target === SUITE_TARGET ? { shared: true } : options;
     this.adviceOnConcurrency = runner.adviceOnConcurrency;
     this.watch = runner.isWorkerProcess ? [process.ppid] : [];
   }
 
   /** @param {string} file */
   async #start(file) {
+    const target = typeof this.target === "function" ? await this.target() : this.target;
     let link;
     try {
-      link = new Link(commandLine(this.target, this.options, file));
+      link = target === SUITE_TARGET ? new SuiteLink() : new Link(commandLine(target, this.options, file));
     } catch (error) {
       throw this.site.error(/** @type {Error} */ (error).message);
     }
@@ -177,9 +182,11 @@ class Deployments {
   current() {
     const span = this.running ?? this.shared;
     if (span) return span;
-    const remedy = `use \`storm\` in a test, or set \`shared: true\` to use it in all hooks; ${this.adviceOnConcurrency}`;
+    const remedy = this.options.shared
+      ? 'use `storm` in a hook or a test; for an address at import, use the `env` of `globalSetup` from "stormglass/setup"'
+      : `use \`storm\` in a test, or set \`shared: true\` to use it in all hooks; ${this.adviceOnConcurrency}`;
     throw new CallSite().error(`no deployment is running; ${remedy}`);
   }
 }
 
-module.exports = { Deployments, Span };
+module.exports = { Deployments, END_MS, SUITE_TARGET, Span };

@@ -3,15 +3,17 @@
 
 const { spawn } = require("node:child_process");
 const { randomUUID } = require("node:crypto");
-const { closeSync, fstatSync, openSync, readSync, unlinkSync } = require("node:fs");
+const { closeSync, fstatSync, openSync, readSync, unlinkSync, writeSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const { createInterface } = require("node:readline");
+const { originalEnvironment } = require("./environment.js");
 const { REMEDY, findProgram } = require("./program.js");
 const { within } = require("./waiting.js");
 
 const MAX_STDERR_BYTES = 8192;
 const EXIT_MS = 60_000;
+const POLL_MS = 5;
 
 /** @typedef {{id?: number | null, result?: any, error?: string}} Answer */
 
@@ -40,6 +42,28 @@ function wellFormed(_key, value) {
   return typeof value === "string" ? Buffer.from(value).toString() : value;
 }
 
+/**
+ * Reads a pipe to its end, without the event loop.
+ * @param {number} pipe
+ * @param {number} limitMs
+ */
+function drain(pipe, limitMs) {
+  const chunks = [];
+  const deadline = Date.now() + limitMs;
+  while (Date.now() < deadline) {
+    try {
+      const chunk = Buffer.alloc(4096);
+      const length = readSync(pipe, chunk);
+      if (length === 0) break;
+      chunks.push(chunk.subarray(0, length));
+    } catch (error) {
+      if (/** @type {NodeJS.ErrnoException} */ (error).code !== "EAGAIN") throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, POLL_MS);
+    }
+  }
+  return Buffer.concat(chunks).toString();
+}
+
 class Link {
   /** @type {Map<number, (answer: Answer) => void>} */
   #pending = new Map();
@@ -56,7 +80,7 @@ class Link {
     const program = findProgram();
     const stderr = openUnnamedFile();
     // Jest gives each file a copy of the environment, which `spawn` does not use by default.
-    this.#child = spawn(program, args, { stdio: ["pipe", "pipe", stderr], env: process.env });
+    this.#child = spawn(program, args, { stdio: ["pipe", "pipe", stderr], env: originalEnvironment() });
     this.#input = /** @type {import("node:net").Socket} */ (this.#child.stdin);
     this.#output = /** @type {import("node:net").Socket} */ (this.#child.stdout);
     this.#child.on("error", (error) => {
@@ -88,6 +112,25 @@ class Link {
     const answer = new Promise((resolve) => this.#pending.set(id, resolve));
     this.#holdWhileBusy();
     return answer;
+  }
+
+  /**
+   * Asks for `stop` while this process exits, when no promise is resolved any more.
+   * @param {number} limitMs
+   * @returns {Answer}
+   */
+  stopSync(limitMs) {
+    if (this.#whyBroken) return { error: this.#whyBroken };
+    const id = this.#lastId + 1;
+    try {
+      const [input, output] = [this.#input, this.#output].map((pipe) => Reflect.get(pipe, "_handle").fd);
+      writeSync(input, `${JSON.stringify({ id, op: "stop" })}\n`);
+      const lines = drain(output, limitMs).split("\n").filter(Boolean);
+      const answers = lines.map((line) => JSON.parse(line));
+      return answers.find((answer) => answer.id === id) ?? { error: "stormglass did not answer `stop`" };
+    } catch (error) {
+      return { error: `cannot stop stormglass (${error})` };
+    }
   }
 
   async close() {

@@ -9,27 +9,35 @@ const { StormglassError } = require("./failure.js");
 
 /** @param {any} value */
 const isPath = (value) => typeof value === "string" || value?.protocol === "file:";
+/** @type {(value: unknown, kind: string) => boolean} `instanceof` fails across the contexts of Jest. */
+const isA = (value, kind) => Object.prototype.toString.call(value) === `[object ${kind}]`;
 
 /** @type {Record<string, [string, (value: unknown) => boolean]>} */
 const OPTIONS = {
   workload: ["a name or a path", isPath],
   nodes: ["an integer", Number.isInteger],
   faults: ["a string or an array", (value) => typeof value === "string" || Array.isArray(value)],
-  options: ["a plain object", (value) => Object.prototype.toString.call(value) === "[object Object]"],
+  options: ["a plain object", (value) => isA(value, "Object")],
   out: ["a path", isPath],
   keep: ["true or false", (value) => typeof value === "boolean"],
   args: ["an array", Array.isArray],
   shared: ["true or false", (value) => typeof value === "boolean"],
 };
 
+/** @param {unknown} target */
+function validateTarget(target) {
+  const isKnown = isPath(target) || ["URL", "Array", "Object"].some((kind) => isA(target, kind));
+  if (!target || !isKnown) {
+    throw new StormglassError(`the target must be a name or a path, such as "redis", or running servers, not ${inspect(target)}`);
+  }
+}
+
 /**
  * @param {unknown} target
  * @param {object} options
  */
 function validate(target, options) {
-  if (!target || !isPath(target)) {
-    throw new StormglassError(`the target must be a name or a path, such as "redis", not ${inspect(target)}`);
-  }
+  if (typeof target !== "function") validateTarget(target);
   for (const [name, value] of Object.entries(options)) {
     if (!Object.hasOwn(OPTIONS, name)) {
       throw new StormglassError(`unknown option \`${name}\`; expected one of: ${Object.keys(OPTIONS).join(", ")}`);
@@ -65,13 +73,33 @@ function locate(given, testFile) {
   return found[0];
 }
 
+/** @type {(where: unknown, subject: string) => string} */
+function server(where, subject) {
+  const text = isA(where, "URL") ? String(where) : where;
+  if (typeof text === "string" && /^\S+:\S+$/.test(text)) return text;
+  // The value is not shown, because it can have a password.
+  throw new StormglassError(`${subject} must be a string without spaces: a URL, HOST:PORT or env:VARIABLE`);
+}
+
+/** @type {(target: any, testFile: string) => string} */
+function targetArgument(target, testFile) {
+  validateTarget(target);
+  if (typeof target === "string" && target.includes("://")) return target;
+  if (isPath(target)) return locate(target, testFile);
+  const servers = isA(target, "Object")
+    ? Object.entries(target).map(([name, where]) => `${name}=${server(where, `the server \`${name}\``)}`)
+    : [target].flat().map((where) => server(where, "each server"));
+  if (servers.length === 0) throw new StormglassError("the target has no servers; give at least one URL or HOST:PORT");
+  return servers.join(" ");
+}
+
 /**
- * @param {string | URL} target
+ * @param {unknown} target
  * @param {import("./types.js").Options} given
  * @param {string} testFile
  */
 function commandLine(target, given, testFile) {
-  const words = ["drive", locate(target, testFile)];
+  const words = ["drive", targetArgument(target, testFile)];
   if (given.workload) words.push(`--workload=${locate(given.workload, testFile)}`);
   if (given.nodes !== undefined) words.push(`--nodes=${given.nodes}`);
   if (given.faults?.length) words.push(`--faults=${[given.faults].flat().join(",")}`);

@@ -87,4 +87,4 @@ function announceSkip() {
   hasAnnounced = true;
 }
 
-module.exports = { REMEDY, announceSkip, findProgram, packaged, whySkipped };
+module.exports = { REMEDY, announceSkip, findProgram, packaged, whySkipped, whyUnsupported };

@@ -1,5 +1,11 @@
-/** A built-in target, or a target file or Compose project beside the test file or in the working directory. */
-export type Target = string | URL;
+/** Running servers, each a URL, `HOST:PORT` or `env:VARIABLE`. A key is `NAME` or `NAME:LOCAL_PORT`. */
+type Servers = readonly (string | URL)[] | Readonly<Record<string, string | URL>>;
+
+/**
+ * A built-in target, a target file or Compose project beside the test file or in the working directory, or running
+ * servers. A function is called at each start, so it can return a port that an earlier hook has opened.
+ */
+export type Target = string | URL | Servers | (() => string | URL | Servers | Promise<string | URL | Servers>);
 
 export interface Options {
   /** Runs in the background. A violation fails the test. */
@@ -20,6 +26,11 @@ export interface Options {
 export interface SuiteOptions extends Options {
   /** The tests of this file or `describe` block use one deployment. Each begins with it healed. */
   shared?: boolean;
+}
+
+export interface StartOptions extends Options {
+  /** The variables to set, such as `{ DATABASE_URL: "{{ url }}", CACHE_PORT: "{{ cache.port }}" }`. */
+  env?: Record<string, string>;
 }
 
 export interface Endpoint {
