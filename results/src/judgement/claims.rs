@@ -132,6 +132,7 @@ fn consistent(results: &RunResults, plan: &StoredPlan) -> Claim {
             claim(Status::NotShown, &run.reason)
         }
         _ if plan.workload == NO_WORKLOAD => claim(Status::NotClaimed, "the run had no workload"),
+        None if results.verdict == Verdict::Unknown => claim(Status::NotShown, "no checker ran"),
         _ => {
             let operations = counted(results.coverage.operations.total(), "operation");
             claim(Status::Shown, &format!("no violation in {operations}"))

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use checkers::internal::cold;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::{FromValue, Payload, RestartEvent, ServerEvent};
 use crate::record::stored_plan::StoredPlan;
 
 /// A server that had answered the harness has stopped doing so, or answers again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReachEvent {
     /// The name of the server's node.
     pub node: String,

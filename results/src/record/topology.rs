@@ -50,6 +50,10 @@ pub struct ConnectionsEvent {
     pub fronts: Vec<String>,
     /// The clients that kept connecting anew.
     pub renewing: Vec<u32>,
+    /// Whether those clients together could use every server that an application can.
+    pub renewing_reach_all: bool,
+    /// If there were none, the nodes through one of which every connection must go.
+    pub unwatched_entrances: Vec<String>,
 }
 
 impl Payload for ConnectionsEvent {

@@ -319,10 +319,12 @@ pub fn clarify(results: &mut RunResults, history: &History, log: &NemesisLog) {
 /// The removal of the keys cannot reach a server that only a front has known.
 fn keys_behind_front(results: &RunResults, log: &NemesisLog, outages: &[Outage]) -> Option<String> {
     ConnectionsEvent::of(log).fronts.first().filter(|_| results.plan().target == "redis")?;
-    let may_have_ejected = !outages.is_empty() && ShardsEvent::at(log, u64::MAX).is_some();
+    // A proxy without `hash_tag` runs a lock's script on one server, and looks for its tokens on another.
+    let has_locks = ["lock", "locks"].contains(&results.plan().workload.as_str());
+    let may_have_ejected = (has_locks || !outages.is_empty()) && ShardsEvent::at(log, u64::MAX).is_some();
     let has_wrong_data = results.headline.as_ref().is_some_and(|it| it.checker != LIMITS);
     (may_have_ejected || has_wrong_data).then(|| {
-        "keys of the run may remain on a server to which the balancer or proxy no longer leads; remove them with \
+        "keys of the run may remain on a server to which the balancer or proxy does not lead; remove them with \
          `stormglass clean redis --endpoint SERVER --run DIRECTORY`"
             .to_owned()
     })

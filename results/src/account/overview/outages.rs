@@ -131,8 +131,10 @@ fn parts<'h>(record: &ServiceRecord<'h>) -> Vec<Part<'h>> {
     let by_name = names.into_iter().take(MAX_NODES_OR_NAMES).map(|f| Part { f: Some(f), ..Part::default() });
     let (whole, at_nodes): (Vec<_>, Vec<_>) = by_node.partition(|part| part.node.is_none());
     // A shard outlives its node. New connections fail with the only node that they have.
-    let (shards, connections): (Vec<_>, Vec<_>) =
-        record.places().into_iter().partition(|it| it.place != Some(Place::NewConnections));
+    let (shards, connections): (Vec<_>, Vec<_>) = record
+        .places()
+        .into_iter()
+        .partition(|it| !matches!(it.place, Some(Place::NewConnections | Place::NewConnectionsTo(_))));
     [whole, shards, at_nodes, connections, by_name.collect()].concat()
 }
 

@@ -9,6 +9,7 @@
 //! | `standbys` | the refusals of a node in whose place another served |
 //! | `outages`, `pauses` | the outages of a part, each with two bounds. Limits, the summary and the metrics read them |
 //! | `places` | the shards and the new connections, which no other part can stand in for |
+//! | `entrances` | when the given addresses took no new connection, if no client tried |
 //! | `latency`, `unsent` | the percentiles of the latencies, with the requests that were due while every client waited |
 //! | `shares` | the share of successes of each part, before the faults and since. A run keeps it while it goes on |
 //! | `silent_shards` | the shards that take no change in the recovery |
@@ -20,6 +21,7 @@
 
 pub(crate) mod answers;
 mod assertions;
+pub(crate) mod entrances;
 mod guesses;
 pub(crate) mod latency;
 pub(crate) mod measure;
@@ -94,6 +96,7 @@ pub(crate) enum Place<'h> {
     /// Stands for a hidden shard, whose single keys get too few requests.
     FailingKeys,
     NewConnections,
+    NewConnectionsTo(&'h str),
 }
 
 impl Part<'_> {
@@ -112,6 +115,9 @@ impl Part<'_> {
                 Place::Shard(shard) => request.shard == Some(shard),
                 Place::FailingKeys => request.has_failing_key,
                 Place::NewConnections => request.is_on_new_connection,
+                Place::NewConnectionsTo(shard) => {
+                    request.is_on_new_connection && request.shard == Some(shard)
+                }
             })
             && self.node.map_or(!request.is_sent_elsewhere, |node| request.node() == Some(node))
     }

@@ -7,7 +7,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use super::pauses::Pauses;
-use super::{NOTICEABLE, Part, Request, SECOND, ServiceRecord};
+use super::{NOTICEABLE, Part, Place, Request, SECOND, ServiceRecord};
 use crate::record::limits::Limit;
 use crate::record::nemesis::events::phase;
 
@@ -106,7 +106,10 @@ impl<'a> ServiceRecord<'a> {
                 };
                 after.filter(is_next).map_or(to, |after| after.to)
             };
-            let whole = until(waits) - first.from;
+            // Clients can turn away from a hidden shard, and its outage ends only with a success.
+            let asked_again =
+                after.filter(|_| part.place == Some(Place::FailingKeys)).map_or(0, |it| it.from);
+            let whole = until(waits).max(asked_again) - first.from;
             // The run pauses before its final reads, but an outage that they still meet has not ended.
             if after.is_none() && self.ends_unserved && part.f.is_none() {
                 let (to, requests) = (end_of(waits), waits.iter().map(|wait| wait.request).collect());

@@ -35,6 +35,16 @@ impl<'h> ServiceRecord<'h> {
             .into_iter()
             .map(|it| Part { place: Some(Place::Shard(it)), ..Part::default() });
         let places = self.failing_keys().into_iter().chain(shards).chain(self.new_connections());
+        // A proxy has its own connections to the shards.
+        let is_cluster =
+            ShardsEvent::at(self.log, u64::MAX).is_some_and(|it| !it.layout.primaries.is_empty());
+        let dialled =
+            self.new_connections().filter(|_| is_cluster).map(|_| self.troubled_shards()).unwrap_or_default();
+        let places = places.chain(
+            dialled
+                .into_iter()
+                .map(|it| Part { place: Some(Place::NewConnectionsTo(it)), ..Part::default() }),
+        );
         places.flat_map(|place| [place, Part { kind: Kind::Change, ..place }]).collect()
     }
 
@@ -43,13 +53,12 @@ impl<'h> ServiceRecord<'h> {
         (has(true) && has(false)).then(|| Part { place: Some(Place::FailingKeys), ..Part::default() })
     }
 
-    /// Returns them as a part, if all clients use one address and no fault singles any of them out.
+    /// Returns them as a part, if they reach every server and no fault singles any of them out.
     pub(crate) fn new_connections(&self) -> Option<Part<'h>> {
-        let ConnectionsEvent { fronts, renewing } = ConnectionsEvent::of(self.log);
-        let has_one_address = fronts.len() == 1 || self.plan.endpoints.len() == 1;
+        let ConnectionsEvent { renewing, renewing_reach_all, .. } = ConnectionsEvent::of(self.log);
         let hits_clients =
             self.log.attempts.iter().any(|it| !["drill", "command"].contains(&it.class.as_str()));
-        (has_one_address && !renewing.is_empty() && !hits_clients)
+        (renewing_reach_all && !renewing.is_empty() && !hits_clients)
             .then(|| Part { place: Some(Place::NewConnections), ..Part::default() })
     }
 
@@ -77,6 +86,10 @@ impl<'h> ServiceRecord<'h> {
         Some(match part.place? {
             Place::Shard(shard) => clean(&ShardsEvent::at(self.log, time)?.describe(shard), MAX_NAME_BYTES),
             Place::FailingKeys => "a part of the keys".to_owned(),
+            Place::NewConnectionsTo(shard) => {
+                let whole = Part { place: Some(Place::Shard(shard)), ..part };
+                format!("new connections to {}", self.name_of_place(whole, time)?)
+            }
             Place::NewConnections => "new connections".to_owned(),
         })
     }

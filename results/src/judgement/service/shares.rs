@@ -278,7 +278,7 @@ impl Shares {
         let Some((from, is_change)) = self.open.remove(&process).filter(|_| f != "crash") else { return };
         // Its timeout may only show that no other client came.
         if self.rules.is_blocking(f) && event.event_type != EventType::Ok && event.time - from >= DELAYED {
-            return;
+            return self.shards.note(event, Sighting::Failed);
         }
         let fields = event.extra.as_deref();
         let Some(class) = self.classifier.class(&self.rules, f, is_change, event.event_type, fields) else {
@@ -391,7 +391,7 @@ impl Shares {
     pub fn parts(&self, exempt: &[String], now: u64) -> Vec<PartSeen> {
         // Clients of a lock wait for each other, and those of an election need no majority.
         if self.rules.measure != ProgressMeasure::Changes {
-            return Vec::new();
+            return Vec::from_iter(self.shards.part());
         }
         let sides = self.sides_in_service(exempt);
         let see = |is_part: &dyn Fn(&Name, Side) -> bool| {

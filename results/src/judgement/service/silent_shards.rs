@@ -35,7 +35,8 @@ impl SilentShards {
         let Some((layout, key)) = self.layout.as_ref().zip(key) else { return };
         let shard = layout.part_of(key);
         self.requests += 1;
-        if sighting == Sighting::Served {
+        let is_held_lock = sighting == Sighting::Refused && completion.f == *"acquire";
+        if sighting == Sighting::Served || is_held_lock {
             self.successes += 1;
             self.silent.remove(shard);
         } else if sighting == Sighting::Failed && self.silent.len() < MAX_SHARDS {

@@ -14,11 +14,32 @@ impl Phases<'_> {
             self.progress.println(&visible(reading));
         }
         if !self.plan.endpoints.is_empty() {
-            let renewing = Renewal::of(self.plan).clients();
-            record_event(self.recorder, &ConnectionsEvent { fronts: self.plan.fronts.clone(), renewing });
+            record_event(self.recorder, &self.connections());
         }
         if let Some(spread) = Spread::of(self.plan, self.cluster, self.recorder).await {
             self.spread.get_or_init(|| spread);
+        }
+    }
+
+    fn connections(&self) -> ConnectionsEvent {
+        let renewing = Renewal::of(self.plan).clients();
+        let fronts = self.plan.fronts.clone();
+        let addresses = if fronts.is_empty() { self.plan.endpoints.len() } else { fronts.len() };
+        // A client of etcd keeps to its member, and one of Redis finds the primary.
+        let find_primary = fronts.is_empty() && self.plan.target.name() != "etcd";
+        let has_entrances = renewing.is_empty() && (addresses == 1 || !fronts.is_empty());
+        ConnectionsEvent {
+            renewing_reach_all: find_primary || renewing.len() >= addresses,
+            unwatched_entrances: self
+                .plan
+                .nodes
+                .iter()
+                .take(addresses)
+                .filter(|_| has_entrances)
+                .cloned()
+                .collect(),
+            fronts,
+            renewing,
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use super::{Judged, Run, beside, nanoseconds};
 use crate::judgement::service::outages::Outage;
 use crate::judgement::service::stalls::Stalls;
-use crate::judgement::service::{Kind, Part, Request};
+use crate::judgement::service::{Kind, Part, Request, entrances};
 use crate::record::limits::{Limit, stated};
 use crate::record::measurements::LimitStatus;
 use crate::record::topology::{ConnectionsEvent, ShardsEvent};
@@ -46,6 +46,14 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
     }
     if let Some(at_most) = outages.iter().map(|(_, it)| it.at_most).max().filter(|length| *length > limit) {
         return unproven(at_most, ms, "too few were sent to prove one outage; raise --rate");
+    }
+    let end = run.service.requests().last().map_or(0, |request| request.to);
+    for (from, to) in entrances::closures(run.log).into_iter().map(|(from, to)| (from, to.unwrap_or(end))) {
+        // Clients that lose their connections measure the outage themselves.
+        if to > from.saturating_add(limit) && !outages.iter().any(|(_, it)| it.from < to && it.to > from) {
+            let sentence = format!("for up to {}, {}", beside(to - from, limit), entrances::DOUBT);
+            return unproven(to - from, ms, "").saying(sentence, Vec::new());
+        }
     }
     match outages.iter().map(|(_, outage)| outage).max_by_key(|outage| outage.until - outage.from) {
         Some(outage) => measured(LimitStatus::Kept, outage.from, outage.until),

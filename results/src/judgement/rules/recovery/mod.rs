@@ -20,6 +20,7 @@ use checkers::History;
 
 use crate::judgement::failure::Failure;
 use crate::judgement::kind::FailureKind;
+use crate::judgement::service::entrances;
 use crate::judgement::service::stalls::Stalls;
 use crate::record::check_results::Recovery;
 use crate::record::final_wait::FinalWaitEvent;
@@ -41,7 +42,11 @@ pub fn recorded(log: &NemesisLog) -> Recovery {
         }),
     };
     let all = log.marks_of::<Recovery>().map(conclude);
-    all.max_by_key(|recovery| recovery.recovered == Some(false)).unwrap_or_default()
+    let recovery = all.max_by_key(|recovery| recovery.recovered == Some(false)).unwrap_or_default();
+    if recovery.recovered == Some(true) && matches!(entrances::closures(log).last(), Some((_, None))) {
+        return Recovery { recovered: None, reason: format!("at the end, {}", entrances::DOUBT), ..recovery };
+    }
+    recovery
 }
 
 /// Requests time out while the harness does not run, so a wait that was mostly such time accuses nobody.
@@ -168,6 +173,9 @@ mod tests {
     use super::*;
     use crate::testing::history;
 
+    const PHASE: &str =
+        r#"{"time":0,"process":"nemesis","type":"info","f":"phase","value":{"phase":"deploy"}}"#;
+
     #[test]
     fn only_a_stall_for_most_of_the_wait_prevents_an_accusation() {
         for (began, expected) in [(6_000_000_000_u64, None), (7_500_000_000, Some(false))] {
@@ -175,7 +183,7 @@ mod tests {
                 r#"{{"time":8000000000,"process":"nemesis","type":"info","f":"harness-stall","value":{{"began":{began}}}}}"#
             );
             let failed = Recovery { recovered: Some(false), seconds: Some(4.0), reason: String::new() };
-            let log = NemesisLog::of(&history(&stall));
+            let log = NemesisLog::of(&history(&format!("{PHASE}\n{stall}")));
             assert_eq!(unless_stalled(failed, 10_000_000_000, &log).recovered, expected);
         }
     }
