@@ -11,7 +11,10 @@ pub use crate::client_program::kept::WITNESS;
 pub use crate::clients::key_group::in_key_group;
 pub use crate::existing_servers::discovery::options::all as endpoint_options;
 pub use crate::existing_servers::footprint::gauge::{Evictions, Gauge, NoReading, Reading, StoreState};
+pub use crate::file::surroundings::offer_cache;
+pub use crate::systems::given_servers::GivenServers;
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
+pub use crate::types::given_server::GivenServer;
 pub use crate::types::masking::{secret_in, secret_in_setting, spellings};
 pub use crate::types::{Availability, LatencyLimit};
 
@@ -33,6 +36,11 @@ pub mod attached {
     pub fn compose_fields(target_file: &std::path::Path) -> ComposeFields {
         crate::file::compose_fields(target_file).unwrap_or_default()
     }
+}
+
+/// Local servers without a sandbox.
+pub mod unsandboxed {
+    pub use crate::types::unsandboxed::{Block, Needs, Row, password};
 }
 
 /// The target for Maelstrom's programs.

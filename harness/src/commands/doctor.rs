@@ -33,6 +33,9 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     output::out(doctor::render(&findings).trim_end());
     output::out("");
     output::out(doctor::render_faults(&faults).trim_end());
+    if findings.iter().any(|finding| finding.name == "sandbox" && !finding.works) {
+        output::out("\nLocal nodes run without a sandbox here, so `network` cannot change packets.");
+    }
     output::out("\nWith --endpoint, these faults work without any of the capabilities:");
     for (class, kinds) in endpoints {
         output::out(format_args!("  {class}: {}", kinds.join(", ")));

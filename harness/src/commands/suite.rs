@@ -7,7 +7,7 @@ use machines::exit::Exit;
 use machines::output::{self, print_error};
 use results::suite::Shard;
 use results::suite::campaign::CampaignResults;
-use results::text::visible;
+use results::text::{visible, visible_lines};
 
 pub use crate::compat::cli::functions::{merge, suite, suite_with};
 use crate::drivers::flags::SuiteArgs;
@@ -84,6 +84,12 @@ fn run_here(args: &SuiteArgs, planned: &Planned) -> ExitCode {
     signals::listen();
     let previous = args.previous.as_deref().and_then(read_previous);
     let jobs = args.jobs.unwrap_or(1);
+    let lacks = std::collections::BTreeSet::from_iter(
+        planned.suite.cases.iter().filter_map(|case| case.missing.as_ref()),
+    );
+    for lack in lacks {
+        output::err(format_args!("some cases will be skipped: {}", visible_lines(lack)));
+    }
     let progress = SuiteProgress::start(jobs);
     let out = folder::path(&args.out, &args.file, args.campaign.as_deref(), args.shard);
     let runner = Runner {

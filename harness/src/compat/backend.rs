@@ -120,6 +120,7 @@ impl Backend {
             engine::PreparedBackend::Ssh(hosts, options) => PreparedBackend::Ssh(hosts, options),
             engine::PreparedBackend::Endpoints => PreparedBackend::Endpoints,
             engine::PreparedBackend::Simulated(_)
+            | engine::PreparedBackend::Loopback(_)
             | engine::PreparedBackend::Routed(..)
             | engine::PreparedBackend::Attached(_) => unreachable!("{NOT_SIMULATED}"),
         })
@@ -129,6 +130,7 @@ impl Backend {
         match backend {
             engine::Backend::Local(options) => Backend::Local(options),
             engine::Backend::Routed(options) => Backend::Local(options.local),
+            engine::Backend::Loopback(options) => Backend::Local(options.local),
             engine::Backend::Docker(options) => Backend::Docker(options),
             engine::Backend::Ssh { hosts, options } => Backend::Ssh { hosts, options },
             // A target file can name a Compose project, whose servers this interface does not start either.

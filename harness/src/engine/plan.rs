@@ -17,6 +17,7 @@ mod record;
 mod resilience;
 mod scenarios;
 mod simulated;
+mod unsandboxed;
 mod waits;
 mod workload;
 
@@ -38,7 +39,7 @@ use workloads::{Capability, Workload, WorkloadOptions};
 
 use super::deployment::Deployed;
 use super::lookup::{PlanError, log_rules};
-use crate::engine::backend::Backend;
+use crate::engine::backend::{Backend, BackendKind};
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
 use crate::engine::flags::shell::{quote, shell_words};
@@ -196,7 +197,7 @@ impl Plan {
         let deployed = Deployed::of(args, target.as_ref(), seed)?;
         let target = match &deployed {
             Some(deployed) => Arc::clone(&deployed.target),
-            None if args.endpoint.is_empty() => target,
+            None if args.endpoint.is_empty() || !target.existing_servers().given().is_empty() => target,
             None => endpoints::target(target.as_ref(), &args.endpoint, seed)?,
         };
         let client = args.client.as_deref().map(client::command).transpose()?;
@@ -323,7 +324,9 @@ impl Plan {
         let initial = initial::for_run(args, &args.initial, workload.as_ref())?;
         let may_stop = !args.keep_going && capabilities.can_end_early();
         let backoff = backoff::allowance(capabilities, &fault_plan.classes, args.time_limit);
-        Ok(Plan {
+        let lacking =
+            (backend_kind == BackendKind::Loopback).then(|| faults::refusal::needs_sandbox(&fault_plan));
+        let plan = Plan {
             resilience,
             stop_at: may_stop.then(|| args.stop_at.clone()),
             log_rules: LogRules {
@@ -382,7 +385,8 @@ impl Plan {
             partitioned_clients,
             sequences,
             driven: None,
-        })
+        };
+        plan.suit_sandbox(lacking.flatten())
     }
 
     /// Records fault classes that turned out to be unavailable after planning, each with its reason.

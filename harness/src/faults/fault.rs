@@ -14,7 +14,7 @@ use super::kinds::client::{CLIENTS, ClientFault};
 use super::kinds::disk::{DiskFault, LOSE_NAMES};
 use super::kinds::membership::Change;
 use super::kinds::named::NamedFault;
-use super::kinds::network::ON_CONNECTIONS;
+use super::kinds::network_fault::NetworkFault;
 use super::kinds::process::{ProcessClass, ProcessFault};
 use super::kinds::rolling::{Roll, RollingFault};
 use super::kinds::{clock, limit};
@@ -376,7 +376,7 @@ impl Fault {
     pub(crate) fn acts_on_connections(&self) -> bool {
         let Fault::Network { kind, nodes, .. } = self else { return false };
         let names_clients = nodes.iter().flatten().any(|name| client_number(name).is_some());
-        names_clients || ON_CONNECTIONS.contains(&kind.as_str())
+        names_clients || NetworkFault::named(kind).acts_on_connections()
     }
 
     pub(crate) fn has_delay(&self) -> bool {

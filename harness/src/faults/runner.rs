@@ -494,18 +494,20 @@ impl FaultRunner {
                     // A server that ignores the signal must not delay the run.
                     *grace_ms = step.for_ms.min(*grace_ms);
                 }
-                self.processes.bring_down(id, nodes, &task).await
+                self.stopping(nodes, matches!(task, Task::Kill), self.processes.bring_down(id, nodes, &task))
+                    .await
             }
             Mechanism::StopAndAlterFiles { task, may_crash, .. } => {
-                let injection = self.stop_and_alter_files(id, nodes, &task).await;
+                let injection =
+                    self.stopping(nodes, false, self.stop_and_alter_files(id, nodes, &task)).await;
                 if may_crash {
                     let affected = self.processes.brought_down_by(id);
                     self.expected_crashes.begin(id, &affected, "its files were damaged", &CrashScope::Damage);
                 }
                 injection
             }
-            Mechanism::Wipe => self.processes.lose_data(id, nodes).await,
-            Mechanism::Crash => self.restarts.crash(id, nodes).await,
+            Mechanism::Wipe => self.stopping(nodes, false, self.processes.lose_data(id, nodes)).await,
+            Mechanism::Crash => self.stopping(nodes, true, self.restarts.crash(id, nodes)).await,
             Mechanism::Pause => self.processes.pause(id, nodes).await,
             Mechanism::Node(fault) => self.node_faults.begin(id, nodes, fault).await,
             Mechanism::Failpoint(point) => self.arm(id, nodes, point, deadline, stop).await,

@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::kinds::membership::Change;
-use super::kinds::network::{CLOSE, LATE, RESET};
+use super::kinds::network::RESET;
+use super::kinds::network_fault::NetworkFault;
 use super::place::{Place, Request};
 use super::trigger::Trigger;
 
@@ -168,9 +169,14 @@ impl Step {
         matches!(self.after, Some(Trigger::File(_) | Trigger::Call(_)))
     }
 
+    pub(crate) fn network_fault(&self) -> Option<NetworkFault> {
+        let Fault::Network { kind, conditions, .. } = &self.fault else { return None };
+        Some(NetworkFault::of(kind, conditions, self.share))
+    }
+
     /// Returns whether the fault affects only the connection of the call that the step waits for.
     pub(crate) fn acts_on_one_call(&self) -> bool {
-        let suits = matches!(&self.fault, Fault::Network { kind, .. } if [RESET, CLOSE, LATE].contains(&kind.as_str()));
+        let suits = self.network_fault().and_then(NetworkFault::at_call).is_some();
         suits && (self.call_point().is_some() || self.is_inside_request())
     }
 

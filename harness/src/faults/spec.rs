@@ -13,6 +13,7 @@ use rand_chacha::ChaCha8Rng;
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::kinds::client::CLIENTS;
+use super::kinds::network_fault::NetworkFault;
 use super::kinds::variety::{Variety, current_name};
 use super::kinds::{disk, network};
 use super::selector::NodeSelector;
@@ -205,7 +206,8 @@ impl NodeFaultSpec {
     pub(crate) fn acts_on_connections(&self) -> bool {
         let names_clients =
             |ends: &str| network::ends(ends).iter().any(|end| ::network::client_number(end).is_some());
-        let has_variety = self.kind.as_deref().is_some_and(|kind| network::ON_CONNECTIONS.contains(&kind));
+        let has_variety =
+            self.kind.as_deref().is_some_and(|kind| NetworkFault::named(kind).acts_on_connections());
         self.class == FaultClass::Network && (has_variety || self.files.as_deref().is_some_and(names_clients))
     }
 

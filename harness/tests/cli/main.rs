@@ -122,6 +122,7 @@ mod suites;
 mod terminal;
 mod textbook;
 mod trial;
+mod unsandboxed;
 mod verdicts;
 mod versions;
 mod workload_files;

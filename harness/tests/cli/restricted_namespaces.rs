@@ -96,9 +96,8 @@ fn every_refused_step_offers_the_simulation_and_a_profile_first() {
     }
     for refused in [Refused::Namespaces, Refused::UserMap, Refused::Mount] {
         let dir = TestDir::new();
-        // The plan probes the machine for these faults, before the run creates its sandbox.
         let run = dir.raft(&["--faults", "partition,disk"]);
-        let ended = finish(restricted(run, &dir, "1\n", refused)).with_code(255);
+        let ended = finish(restricted(run, &dir, "1\n", refused)).with_code(254);
         assert_offers_remedies_in_order(&ended.stderr);
 
         let doctor = finish(restricted(stormglass(["doctor"]), &dir, "1\n", refused)).with_code(0);
@@ -112,7 +111,9 @@ fn without_the_restriction_the_error_does_not_blame_apparmor() {
         return;
     }
     let dir = TestDir::new();
-    let stderr = finish(restricted(dir.raft(&[]), &dir, "0\n", Refused::Namespaces)).with_code(255).stderr;
+    let mut run = dir.raft(&[]);
+    run.env("STORMGLASS_SANDBOX", "required");
+    let stderr = finish(restricted(run, &dir, "0\n", Refused::Namespaces)).with_code(255).stderr;
     assert!(stderr.contains("--backend simulated") && stderr.contains("max_user_namespaces"), "{stderr}");
     assert!(!stderr.to_lowercase().contains("apparmor"), "{stderr}");
 }

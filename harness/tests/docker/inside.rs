@@ -27,7 +27,7 @@ fn output_in_container(flags: &str, arguments: &str, code: i32) -> String {
 }
 
 pub fn flags() {
-    let error = output_in_container("", "run raft-kv --faults kill --quiet", 255);
+    let error = output_in_container("", "run raft-kv --faults disk --quiet", 254);
     assert!(error.contains(FOR_SANDBOX), "{error}");
 
     let flags = [FOR_SANDBOX, FOR_CLOCKS, FOR_DISKS, FOR_APPARMOR];

@@ -19,6 +19,7 @@ use crate::adapter::service::{RestartPolicy, Service};
 use crate::existing_servers::footprint::Footprint;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
+use crate::types::given_server::GivenServer;
 use crate::types::{
     Access, ChangedSetting, Contact, Failpoint, NodeAddress, OptionError, ServerInfo, Stage, TargetOptions,
 };
@@ -127,6 +128,12 @@ pub trait ExistingServers: Send + Sync {
     /// # Errors
     /// The error says which data may remain.
     async fn leave(&self, options: &TargetOptions) -> Result<(), String>;
+
+    /// Returns the servers if a test has named them, and only that test speaks their protocols.
+    #[doc(hidden)]
+    fn given(&self) -> &[GivenServer] {
+        &[]
+    }
 }
 
 /// Nodes that run an `init` command or several processes.

@@ -108,6 +108,7 @@ use async_trait::async_trait;
 use checkers::Process;
 use workloads::Client;
 
+use crate::types::unsandboxed::{Needs, OWN_PORTS};
 use crate::types::{Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions};
 pub use about::About;
 pub use capabilities::{
@@ -165,6 +166,12 @@ pub trait Adapter: Send + Sync {
     #[doc(hidden)]
     fn referred_defaults(&self) -> Vec<secrets::Referred> {
         Vec::new()
+    }
+
+    /// Returns what the servers need where there is no sandbox. The default suits those that are part of Stormglass.
+    #[doc(hidden)]
+    fn without_sandbox(&self, _options: &TargetOptions) -> Needs {
+        Needs::of_ports(&OWN_PORTS)
     }
 
     /// Returns the seeded bugs that `--bug` can enable.

@@ -5,6 +5,7 @@ use thiserror::Error;
 
 use crate::adapter::Adapter;
 use crate::io::{proxy, route, transport};
+use crate::types::given_server::GivenServer;
 use crate::types::{Access, Announcements, NodeAddress, SentinelAccess, TargetOptions};
 
 /// A listener of the proxy that leads to one port of a node.
@@ -26,6 +27,14 @@ pub enum EntranceError {
     /// Neither the target nor the test has named one.
     #[error("the port of {0} is not known; name it, as in `{0}:8000`")]
     NoPort(String),
+    /// A running server has only the port that was given.
+    #[error("{0} has no other port; add that one to the target, as a server of its own")]
+    OtherPort(String),
+    /// The port that the test has fixed cannot be used.
+    #[error(
+        "cannot listen on the local port {0}: {1}; choose another, or leave it out if tests run in parallel"
+    )]
+    FixedPort(u16, std::io::Error),
     /// No listener can be opened.
     #[error("{0}")]
     Proxy(String),
@@ -43,6 +52,11 @@ impl Entrance {
         node: &NodeAddress,
         port: Option<u16>,
     ) -> Result<Self, EntranceError> {
+        if let Some(server) =
+            target.existing_servers().given().iter().find(|it| it.name == node.name.as_str())
+        {
+            return Self::of_given(server, port).await;
+        }
         let (mut access, position) = access_to(target, cluster, options, node).unwrap_or_default();
         let usual = access.addresses.get(position).filter(|address| address.contains(':')).cloned();
         let split = usual.as_deref().and_then(route::split);
@@ -70,6 +84,29 @@ impl Entrance {
             port,
             url,
             sentinel,
+            address,
+            behind,
+        })
+    }
+
+    async fn of_given(server: &GivenServer, port: Option<u16>) -> Result<Self, EntranceError> {
+        let node = server.name.clone();
+        if port.is_some() {
+            return Err(EntranceError::OtherPort(node));
+        }
+        let behind = server.address.clone();
+        if let Some(fixed) = server.local_port {
+            proxy::expose_at(fixed, &behind, server.announcements())
+                .map_err(|error| EntranceError::FixedPort(fixed, error))?;
+        }
+        let address = proxy::expose(&behind, server.announcements()).await.map_err(EntranceError::Proxy)?;
+        let (host, port) = route::split(&address).unwrap_or_default();
+        Ok(Entrance {
+            node,
+            host: host.to_owned(),
+            port,
+            url: server.url_at(&address),
+            sentinel: None,
             address,
             behind,
         })

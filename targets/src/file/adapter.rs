@@ -31,9 +31,10 @@ use crate::adapter::{
 };
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
+use crate::types::unsandboxed::Needs;
 use crate::types::{
     Access, ChangedSetting, NodeAddress, NodeStatus, OptionError, ProcessSpec, READY_WITHIN, ServerInfo,
-    TargetOption, TargetOptions, is_installed,
+    TargetOption, TargetOptions, free_settings, is_installed,
 };
 
 /// The harness waits slightly longer for the description of a server.
@@ -173,6 +174,7 @@ impl Adapter for FileTarget {
                 summary,
                 secret: *secret,
             })
+            .chain(self.takes_free_settings().then_some(free_settings::OPTION))
             .collect()
     }
 
@@ -196,7 +198,12 @@ impl Adapter for FileTarget {
                 return Err(OptionError { reason });
             }
         }
+        self.free_flags(options)?;
         self.check(options).map_err(|error| self.blame_option(options, error))
+    }
+
+    fn without_sandbox(&self, options: &TargetOptions) -> Needs {
+        self.needs(options)
     }
 
     fn capabilities(&self) -> Capabilities<'_> {

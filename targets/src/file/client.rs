@@ -327,7 +327,7 @@ impl ClientDefinition {
         let mut settings = Settings { fields: Default::default(), reads: self.read_mode(templates, scope)? };
         let ProtocolDefinition::BuiltIn { driver, fields } = &self.protocol else { return Ok(settings) };
         for (name, text) in fields {
-            let value = templates.render(text, scope)?;
+            let Some(value) = templates.render_argument(text, scope)? else { continue };
             if value.is_empty() && self.optional_fields.contains(name) {
                 continue;
             }
@@ -357,7 +357,7 @@ impl ClientDefinition {
         let field = |wanted: &str| {
             let ProtocolDefinition::BuiltIn { fields, .. } = &self.protocol else { return Ok(None) };
             let field = fields.iter().find(|(name, _)| *name == wanted).zip(scopes.first());
-            field.map(|((_, text), scope)| templates.render(text, scope)).transpose()
+            field.map_or(Ok(None), |((_, text), scope)| templates.render_argument(text, scope))
         };
         Ok(Access {
             addresses: scopes

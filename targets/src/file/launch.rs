@@ -13,7 +13,7 @@ use super::probes::LogWatch;
 use super::template::Scope;
 use super::{FileError, FileTarget, StartRequest, Started};
 use crate::adapter::Processes;
-use crate::types::{FileContent, NodeAddress, NodeFile, ProcessSpec, Program, TargetOptions};
+use crate::types::{FileContent, Launch, NodeAddress, NodeFile, ProcessSpec, Program, Stage, TargetOptions};
 
 impl FileTarget {
     pub(super) fn spec(&self, node: &NodeDefinition, scope: &Scope) -> Result<ProcessSpec, FileError> {
@@ -86,6 +86,15 @@ impl FileTarget {
         let common = self.scope(options);
         let command_scope = self.scope_of(node, &seen_by_node, data_dir, &common, members)?;
         let mut spec = self.spec(&definition, &command_scope)?;
+        // `validate` has reported any error.
+        let free_flags = self.free_flags(options).unwrap_or_default();
+        spec.args.extend(free_flags.clone());
+        let with_free_flags = |mut stages: Vec<Stage>| {
+            for stage in stages.iter_mut().filter(|stage| stage.launch.name == Launch::SERVER) {
+                stage.launch.spec.args.extend(free_flags.clone());
+            }
+            stages
+        };
         let probe_scope = self.scope_of(node, cluster, data_dir, &common, members)?;
         let mut started = self.started(&definition, probe_scope, node.log.as_deref())?;
         started.address = super::host_names::resolve(
@@ -93,13 +102,13 @@ impl FileTarget {
             cluster.iter().find(|it| it.name == node.name).unwrap_or(node),
         );
         if definition.has_stages() || !self.process_names(&node.name).is_empty() {
-            let stages = self.render_stages(&definition, &command_scope, &started.scope)?;
+            let stages = with_free_flags(self.render_stages(&definition, &command_scope, &started.scope)?);
             spec = super::stages::standalone(spec, &stages, data_dir);
             started.stages = Some(stages.into());
             let later = |scope: &Scope| scope.with([("bootstrap", false.into())]);
             let later_stages =
                 self.render_stages(&definition, &later(&command_scope), &later(&started.scope))?;
-            started.later_stages = Some(later_stages.into());
+            started.later_stages = Some(with_free_flags(later_stages).into());
         }
         started.request = Some(StartRequest {
             node: node.clone(),

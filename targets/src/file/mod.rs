@@ -6,6 +6,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `definition`, `node`, `option` | the parsed file |
+//! | `surroundings` | what a file gets from the place where it runs |
 //! | `template` | template rendering and variables |
 //! | `validate` | the checks before a run |
 //! | `adapter` | the interface to the harness |
@@ -56,6 +57,7 @@ mod service;
 mod stages;
 mod step;
 mod stepped;
+pub(crate) mod surroundings;
 mod template;
 mod validate;
 mod workload_defaults;
@@ -88,6 +90,7 @@ pub use crate::compat::file::*;
 /// A target defined by a file.
 pub struct FileTarget {
     definition: Definition,
+    is_built_in: bool,
     templates: Arc<Templates>,
     /// The directory that contains the file.
     base_dir: PathBuf,
@@ -204,7 +207,7 @@ pub fn built_in() -> impl Iterator<Item = FileTarget> {
     // A test checks that every built-in file parses.
     BUILT_IN.iter().filter_map(move |(name, text)| {
         let top = Field::from_toml(Path::new(name), text).ok()?;
-        FileTarget::read(&top, text, base_dir.clone()).ok()
+        Some(FileTarget { is_built_in: true, ..FileTarget::read(&top, text, base_dir.clone()).ok()? })
     })
 }
 
@@ -216,6 +219,7 @@ impl FileTarget {
     fn of(definition: Definition, base_dir: PathBuf) -> Self {
         FileTarget {
             definition,
+            is_built_in: false,
             templates: Arc::default(),
             base_dir,
             started: Mutex::default(),
@@ -255,6 +259,7 @@ impl FileTarget {
             ("clients", self.clients.load(Relaxed).into()),
             ("bootstrap", self.bootstrap.load(Relaxed).into()),
         ];
+        added.extend(surroundings::variables());
         let roles = self.roles.lock().unwrap_or_else(PoisonError::into_inner).clone();
         added.extend(roles.map(|roles| ("roles", roles)));
         let ports = self.found_ports.lock().unwrap_or_else(PoisonError::into_inner).clone();

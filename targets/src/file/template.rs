@@ -250,6 +250,7 @@ impl Scope {
                 ("name", Value::from(node.name.as_str())),
                 ("index", Value::from(at + 1)),
                 ("ip", Value::from(node.peer.to_string())),
+                ("announced_ip", Value::from(crate::types::unsandboxed::announced(node.peer).to_string())),
                 ("client_ip", Value::from(node.client.to_string())),
             ])
         };

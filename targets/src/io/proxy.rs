@@ -13,17 +13,23 @@
 //! | `rule` | what a fault decides, and the evidence of its effect |
 //! | `connection`, `queue` | one connection and the messages that faults hold back |
 //! | `listener` | loopback addresses for client programs |
+//! | `relay` | loopback addresses for nodes without a sandbox |
+//! | `door`, `port` | whether a listener accepts, refuses or ignores a handshake |
 //! | `announced`, `frames` | rewrites the addresses in Redis replies for client programs |
 
 mod announced;
 mod connection;
+mod door;
 mod frames;
 mod listener;
+mod port;
 mod queue;
+mod relay;
 mod rule;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -38,6 +44,9 @@ use listener::Listeners;
 #[doc(hidden)]
 pub use listener::OutsideClient;
 pub use listener::expose;
+pub(crate) use listener::expose_at;
+#[doc(hidden)]
+pub use relay::{Relay, RelayUsers};
 use rule::ActiveRule;
 pub use rule::{Action, Direction, Effects, Link, Message, Rule};
 
@@ -73,15 +82,18 @@ pub struct Proxy {
     /// Signals each removal of a rule to the clients that wait to connect.
     changed: watch::Sender<()>,
     listeners: Option<Listeners>,
+    source_of: Option<SourceOf>,
 }
 
+type SourceOf = Box<dyn Fn(u32) -> Ipv4Addr + Send + Sync>;
 type OpenTap = Box<dyn Fn(Link) -> Option<Tap> + Send>;
 
-/// Lock this before any connection.
+/// Lock this before any connection or door.
 #[derive(Default)]
 struct State {
     rules: BTreeMap<u64, Arc<ActiveRule>>,
     connections: Vec<Weak<Mutex<Connection>>>,
+    doors: Vec<Weak<door::Door>>,
     is_closed: bool,
     open_tap: Option<OpenTap>,
 }
@@ -89,6 +101,18 @@ struct State {
 impl State {
     fn connections(&self) -> impl Iterator<Item = Arc<Mutex<Connection>>> {
         self.connections.iter().filter_map(Weak::upgrade)
+    }
+
+    /// Returns the rules that prevent a handshake. TCP needs both directions for one.
+    fn blockers(&self, link: Link) -> impl Iterator<Item = &Arc<ActiveRule>> {
+        let applying = self.rules.values().filter(move |active| active.rule.applies_to(link));
+        applying
+            .filter(move |it| it.rule.cuts(link, Direction::Request) || it.rule.cuts(link, Direction::Reply))
+    }
+
+    /// Also counts the attempt.
+    fn blocks_handshake(&self, link: Link) -> bool {
+        self.blockers(link).inspect(|active| active.count(link, "connection_attempts_blocked")).count() > 0
     }
 }
 
@@ -101,6 +125,7 @@ impl Proxy {
             state: Mutex::default(),
             changed: watch::Sender::new(()),
             listeners: None,
+            source_of: None,
         }
     }
 
@@ -133,6 +158,19 @@ impl Proxy {
         self
     }
 
+    /// Connects from an address of each client's own, so that servers can tell who calls.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_sources(self, source_of: SourceOf) -> Self {
+        Proxy { source_of: Some(source_of), ..self }
+    }
+
+    /// Returns the link of each open connection.
+    #[doc(hidden)]
+    pub fn open_links(&self) -> Vec<Link> {
+        lock(&self.state).connections().filter_map(|connection| lock(&connection).open_link()).collect()
+    }
+
     /// Runs `future` so that its connections pass through the proxy as those of `client`.
     pub fn scope<F: Future>(
         self: &Arc<Self>,
@@ -153,8 +191,10 @@ impl Proxy {
     /// continues its effects.
     pub fn inject(&self, id: u64, rule: Arc<dyn Rule>) {
         let mut state = lock(&self.state);
+        state.count_ignored();
         let rule = Arc::new(ActiveRule::new(id, rule, state.rules.get(&id).map(Arc::as_ref)));
         state.rules.insert(id, Arc::clone(&rule));
+        state.adjust_doors();
         for connection in state.connections() {
             let mut connection = lock(&connection);
             connection.remove_rule(id);
@@ -165,20 +205,16 @@ impl Proxy {
 
     /// Returns what a rule has done so far.
     pub fn effects(&self, id: u64) -> Effects {
-        lock(&self.state).rules.get(&id).map(|rule| rule.effects()).unwrap_or_default()
+        let state = lock(&self.state);
+        state.count_ignored();
+        state.rules.get(&id).map(|rule| rule.effects()).unwrap_or_default()
     }
 
     /// Removes a rule. When this returns, the requests that it held are delivered or discarded, unless
     /// another rule holds them too.
     pub async fn heal(&self, id: u64) -> Effects {
-        let (rule, mut pending) = {
-            let mut state = lock(&self.state);
-            let Some(rule) = state.rules.remove(&id) else { return Effects::default() };
-            let connections: Vec<_> = state.connections().collect();
-            connections.iter().for_each(|connection| lock(connection).remove_rule(id));
-            (rule, connections)
-        };
-        self.changed.send_replace(());
+        let Some(rule) = self.remove(id) else { return Effects::default() };
+        let mut pending = Vec::from_iter(lock(&self.state).connections());
         let deadline = Instant::now() + DELIVERY_LIMIT;
         loop {
             pending.retain(|connection| lock(connection).is_delivering());
@@ -189,6 +225,22 @@ impl Proxy {
         }
         pending.iter().for_each(|connection| lock(connection).reset());
         rule.effects()
+    }
+
+    /// Removes a rule without waiting, as a network does. What it has held arrives whenever the server takes it.
+    #[doc(hidden)]
+    pub fn lift(&self, id: u64) -> Effects {
+        self.remove(id).map(|rule| rule.effects()).unwrap_or_default()
+    }
+
+    fn remove(&self, id: u64) -> Option<Arc<ActiveRule>> {
+        let mut state = lock(&self.state);
+        state.count_ignored();
+        let rule = state.rules.remove(&id)?;
+        state.adjust_doors();
+        state.connections().for_each(|connection| lock(&connection).remove_rule(id));
+        self.changed.send_replace(());
+        Some(rule)
     }
 
     /// Removes every rule, as [`Proxy::heal`] does.
@@ -204,6 +256,7 @@ impl Proxy {
         let mut state = lock(&self.state);
         state.is_closed = true;
         state.rules.clear();
+        state.adjust_doors();
         state.connections().for_each(|connection| lock(&connection).reset());
         self.changed.send_replace(());
     }
@@ -211,10 +264,13 @@ impl Proxy {
     async fn connect(&self, client: u32, address: &str) -> io::Result<ClientEnd> {
         let link = Link { client, server: self.server_at(address) };
         let mut changed = self.changed.subscribe();
-        while self.blocks_handshake(link) {
+        while lock(&self.state).blocks_handshake(link) {
             changed.changed().await.map_err(io::Error::other)?;
         }
-        let socket = transport::connect(address).await?;
+        let socket = match &self.source_of {
+            Some(source_of) => Box::new(transport::connect_from(source_of(client), address).await?),
+            None => transport::connect(address).await?,
+        };
         let mut state = lock(&self.state);
         if state.is_closed {
             return Err(io::Error::other("the run has ended"));
@@ -228,19 +284,7 @@ impl Proxy {
     }
 
     fn is_cut_off(&self, client: u32, address: &str) -> bool {
-        self.blocks_handshake(Link { client, server: self.server_at(address) })
-    }
-
-    /// TCP needs both directions to connect.
-    fn blocks_handshake(&self, link: Link) -> bool {
-        let mut is_blocked = false;
-        for active in lock(&self.state).rules.values().filter(|active| active.rule.applies_to(link)) {
-            if active.rule.cuts(link, Direction::Request) || active.rule.cuts(link, Direction::Reply) {
-                active.count(link, "connection_attempts_blocked");
-                is_blocked = true;
-            }
-        }
-        is_blocked
+        lock(&self.state).blocks_handshake(Link { client, server: self.server_at(address) })
     }
 }
 

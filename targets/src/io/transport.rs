@@ -1,12 +1,13 @@
 //! The byte streams below TLS: TCP and Unix sockets.
 
 use std::io;
+use std::net::Ipv4Addr;
 use std::os::fd::AsRawFd;
 
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 use super::route::{self, Routed};
 
@@ -70,6 +71,15 @@ pub(crate) async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
+}
+
+pub(super) async fn connect_from(source: Ipv4Addr, address: &str) -> io::Result<TcpStream> {
+    let socket = TcpSocket::new_v4()?;
+    // Otherwise closed connections would use up the ports, and could keep other programs from listening.
+    let _ = setsockopt(&socket, sockopt::IpBindAddressNoPort, &true);
+    socket.set_nodelay(true)?;
+    socket.bind((source, 0).into())?;
+    socket.connect(address.parse().map_err(io::Error::other)?).await
 }
 
 /// Connects to `host:port` or a Unix socket, past the proxy.

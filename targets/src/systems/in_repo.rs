@@ -23,13 +23,14 @@ use clap::Parser;
 use serving::{Connection, Core};
 use tokio::time::timeout;
 
+use crate::types::unsandboxed::OWN_PORTS;
 use crate::types::{Bug, Failpoint, NodeAddress, OptionError, ProcessSpec, Program, TargetOptions};
 
 #[doc(hidden)]
 pub use crate::compat::in_repo::*;
 
-const PEER_PORT: u16 = 7000;
-const CLIENT_PORT: u16 = 7001;
+const PEER_PORT: u16 = OWN_PORTS[0];
+const CLIENT_PORT: u16 = OWN_PORTS[1];
 /// The timeout for connecting to a server.
 pub const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);

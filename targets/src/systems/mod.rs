@@ -26,6 +26,7 @@
 //!   log. Name the key in each, and log a discarded or repeated write with `log_undo`.
 
 pub mod endpoints;
+pub(crate) mod given_servers;
 pub mod in_repo;
 pub(crate) mod maelstrom;
 pub mod primary_backup;

@@ -36,15 +36,17 @@ use crate::clients::redis::{DRIVER, RedisProtocol};
 use crate::clients::store_client::{Directory, Route, StoreClient};
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
+use crate::types::unsandboxed::Needs;
 use crate::types::{
     Access, ChangedSetting, Kind, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, SentinelAccess,
-    ServerInfo, Stage, TargetOption, TargetOptions,
+    ServerInfo, Stage, TargetOption, TargetOptions, free_settings,
 };
 pub(crate) use config::DEFAULT_SAVE;
 use config::{Reads, Settings, Topology};
 
 const PORT: u16 = 6379;
 const SENTINEL_PORT: u16 = 26379;
+const CLUSTER_BUS_PORT: u16 = PORT + 10_000;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Starts a sentinel in the background, then replaces the shell with the server. It serves programs that run
 /// [`Adapter::process`] themselves; the harness runs the stages.
@@ -231,11 +233,19 @@ impl Adapter for Redis {
 
     fn options(&self) -> Vec<TargetOption<'_>> {
         let binary = if self.is_valkey { binary::VALKEY_OPTION } else { binary::OPTION };
-        [OPTIONS, &[binary], usage::OPTIONS].concat()
+        [OPTIONS, &[binary, free_settings::OPTION], usage::OPTIONS].concat()
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
         self.configure(options).map(drop)
+    }
+
+    fn without_sandbox(&self, _: &TargetOptions) -> Needs {
+        Needs::of_ports(match self.topology() {
+            Some(Topology::Sentinel) => &[PORT, SENTINEL_PORT],
+            Some(Topology::Cluster) => &[PORT, CLUSTER_BUS_PORT],
+            _ => &[PORT],
+        })
     }
 
     fn capabilities(&self) -> Capabilities<'_> {

@@ -27,6 +27,7 @@ use crate::systems::in_repo;
 use crate::systems::in_repo::servers::Servers;
 use crate::systems::redis::{binary, drills, login};
 use crate::types::fault_command::CommandContext;
+use crate::types::unsandboxed::Needs;
 use crate::types::{
     Access, Bug, ChangedSetting, Kind, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program,
     ServerInfo, TargetOption, TargetOptions,
@@ -213,6 +214,10 @@ impl Adapter for RedisLock {
             return Err(OptionError { reason });
         }
         Ok(())
+    }
+
+    fn without_sandbox(&self, _: &TargetOptions) -> Needs {
+        Needs::of_ports(&[PORT])
     }
 
     fn capabilities(&self) -> Capabilities<'_> {

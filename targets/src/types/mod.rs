@@ -2,12 +2,14 @@
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | `options` | the configuration of a run |
+//! | `options`, `free_settings` | the configuration of a run |
 //! | `node`, `launch`, `stage` | the addresses, processes and status of a node |
 //! | `server`, `changed_setting` | what the results say about the servers |
 //! | `catalogue` | seeded bugs and failpoints |
 //! | `drill`, `fault_command` | what a system offers for drills and command faults |
 //! | `access` | what a client program needs to connect |
+//! | `given_server` | a running server that a test names |
+//! | `unsandboxed` | the addresses and the password of servers without a sandbox |
 //! | `availability` | the limits on outages and latency |
 //! | `own_workloads` | the workloads of a target file |
 //! | `installed` | finding programs on this machine |
@@ -19,6 +21,8 @@ mod catalogue;
 mod changed_setting;
 pub mod drill;
 pub mod fault_command;
+pub(crate) mod free_settings;
+pub(crate) mod given_server;
 mod installed;
 mod launch;
 pub(crate) mod masking;
@@ -27,6 +31,7 @@ mod options;
 mod own_workloads;
 mod server;
 mod stage;
+pub(crate) mod unsandboxed;
 
 pub use access::{Access, Announcements};
 pub(crate) use access::{SentinelAccess, TlsFiles};

@@ -8,3 +8,6 @@ pub const NODES: &str = "nodes";
 
 /// The field of a lock's grant with the nodes that have agreed, if it needs several.
 pub const GRANTED_BY: &str = "granted_by";
+
+/// The varieties of `network` that break single connections.
+pub const CONNECTION_FAULTS: [&str; 5] = ["cut", "reset", "half-open", "late", "close"];

@@ -6,6 +6,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`local`] | sandboxed processes on the built-in switch |
+//! | `loopback` | the same without namespaces, behind relays |
 //! | [`docker`] | containers |
 //! | [`ssh`] | remote hosts, each with an agent |
 //! | [`attached`] | containers and pods that Compose or Kubernetes starts |
@@ -23,6 +24,8 @@ mod executable;
 pub mod kubectl;
 mod libraries;
 pub mod local;
+#[doc(hidden)]
+pub mod loopback;
 pub mod ssh;
 
 use std::sync::Arc;

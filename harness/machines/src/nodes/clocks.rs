@@ -14,6 +14,7 @@ use nix::errno::Errno;
 use serde_json::{Value as Json, json};
 
 use super::proc_scan::ProcessId;
+use super::user::Peer;
 
 /// How often the monitor checks whether the main process has executed another program.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -92,6 +93,7 @@ impl ServerClock {
     /// Fails if the server does not see the expected time, or if that time is indistinguishable from
     /// real time.
     pub(super) fn inject(&mut self, fault: ClockFault) -> Result<Json, ClockError> {
+        let _peer = Peer::of(self.shared.server.pid());
         let mut result = self.shared.inject(fault);
         for _ in 1..MAX_SCANS {
             // The server may be executing another program right now.
@@ -109,6 +111,7 @@ impl ServerClock {
     /// # Errors
     /// Fails if a clock is still skewed.
     pub(super) fn heal(self) -> Result<Json, ClockError> {
+        let _peer = Peer::of(self.shared.server.pid());
         // Clear the leader first, so that no new clock follows it.
         self.shared.clocks().leader = None;
         let _guard = lock(&self.shared.attach_lock.0);
@@ -122,6 +125,7 @@ impl ServerClock {
     /// Returns the offset of the main process's clock from the machine's clock.
     pub(super) fn offset_ns(&self) -> i64 {
         let first = self.shared.server.pid();
+        let _peer = Peer::of(first);
         let clocks = self.shared.clocks();
         clocks.attached.iter().find(|clock| clock.applies_to(first)).map_or(0, |clock| clock.offset_ns())
     }
@@ -170,6 +174,7 @@ impl Shared {
     }
 
     fn monitor(&self) {
+        let _peer = Peer::of(self.server.pid());
         let mut next_scan = Instant::now();
         while !self.is_over.load(SeqCst) && self.server.is_running() {
             let is_wrong = self.clocks().leader.is_some();

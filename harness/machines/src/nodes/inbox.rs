@@ -27,7 +27,11 @@ impl Inbox {
     /// Fails if there is no route or no free port.
     pub fn of_node(node: &str, client: IpAddr, peer: IpAddr) -> io::Result<Self> {
         let node = node.to_owned();
-        let senders = move |sender| [client, peer].contains(&sender).then(|| node.clone());
+        // Nodes without a sandbox all connect from the same address, so only the port tells them apart.
+        let is_own = move |sender: IpAddr| {
+            [client, peer].contains(&sender) || client.is_loopback() && sender.is_loopback()
+        };
+        let senders = move |sender| is_own(sender).then(|| node.clone());
         Ok(Inbox { listener: listen(own_address_towards(client)?)?, senders: Arc::new(senders) })
     }
 }

@@ -11,6 +11,7 @@ pub mod cache;
 pub(super) mod fingerprint;
 
 use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -49,6 +50,17 @@ impl Keeping {
             // Machines that share a home directory may have different networks.
             let host = nix::unistd::gethostname().unwrap_or_default();
             self.known_ranges.get_or_init(|| cache.dir.join(format!("docker-ranges-{}", host.display())));
+        }
+    }
+
+    /// Lets `init` commands keep their work for later runs. Without a usable cache, they only take longer.
+    #[doc(hidden)]
+    pub fn offer_cache(&self) {
+        let Some(cache) = cache::Cache::open().ok().filter(|_| !self.fresh) else { return };
+        let dir = cache.dir.with_file_name("init");
+        let _ = std::fs::DirBuilder::new().mode(0o700).create(&dir);
+        if dir.symlink_metadata().is_ok_and(|it| it.uid() == nix::unistd::geteuid().as_raw()) {
+            targets::internal::offer_cache(dir);
         }
     }
 

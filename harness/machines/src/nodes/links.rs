@@ -53,6 +53,10 @@ pub const ESCAPED: &str = "escaped";
 
 /// Why a backend holds no links.
 pub const NO_HOLDS: &str = "it needs local nodes or a simulation";
+/// Why relays lack a fault.
+#[doc(hidden)]
+pub const NO_PACKETS: &str =
+    "it changes packets, which relays do not see; use network:delay, lag, rate, hold or reset";
 /// Why real nodes hold no single messages.
 pub const NO_MESSAGES: &str =
     "only a simulation sees single messages; use --backend simulated, or `network:hold` on local nodes";
@@ -159,6 +163,12 @@ pub trait Links: Send + Sync {
     /// Returns the proxy through which clients connect, if any. Partitions and link conditions then go
     /// there instead.
     fn proxy(&self) -> Option<&Arc<Proxy>> {
+        None
+    }
+
+    /// Returns the proxy through which nodes reach each other, if any. The index of a node is its number as a client.
+    #[doc(hidden)]
+    fn relays(&self) -> Option<&Arc<Proxy>> {
         None
     }
 

@@ -2,6 +2,7 @@
 
 mod data;
 mod group;
+mod roster;
 mod start;
 mod supervised;
 
@@ -17,6 +18,7 @@ use targets::target::Launch;
 use tokio::sync::{Mutex, watch};
 
 use self::group::Group;
+pub(crate) use self::roster::{Roster, STARTS};
 use self::supervised::Outcome;
 use super::disk::{DiskOptions, NO_DISK, NodeDisk};
 use super::keep_task::{Action, KeepTask};
@@ -54,6 +56,8 @@ pub struct LocalNode {
     on_crash: OnCrash,
     has_host_name: bool,
     pipes: Option<OpenPipes>,
+    /// Only a node without a sandbox has one.
+    roster: Option<Arc<Roster>>,
     /// Locked for the duration of each task.
     state: Mutex<State>,
     /// The number of queued tasks that will kill the server. Any of them cuts a grace period short.
@@ -79,6 +83,7 @@ impl LocalNode {
             on_crash,
             has_host_name: false,
             pipes: None,
+            roster: None,
             state: Mutex::default(),
             pending_kills: Arc::default(),
         }
@@ -101,6 +106,10 @@ impl LocalNode {
     /// Gives the processes the node's name as their host name. The names must be installed.
     pub(crate) fn with_host_name(self) -> Self {
         LocalNode { has_host_name: true, ..self }
+    }
+
+    pub(crate) fn without_sandbox(self, roster: Arc<Roster>) -> Self {
+        LocalNode { roster: Some(roster), ..self }
     }
 
     /// Announces a task that is queued for [`Node::perform`]. If it kills the server, any current grace

@@ -12,7 +12,7 @@
 //! | `host_names`, `user`, `log_relay` | the host name, the user and the log lines of a process |
 //! | `inbox` | where workers report their jobs |
 //! | `process_tree` | finds all processes of a server |
-//! | `proc_scan` | reads processes from `/proc` |
+//! | `proc_scan`, `socket_table` | read processes and sockets from `/proc` |
 //! | `throttle`, `limits` | restrict a server's running time, memory and open files |
 //! | `clocks` | skews the wall clock of all processes of a server |
 //! | `disk` | the simulated disk under a node's data |
@@ -36,6 +36,7 @@ pub mod node;
 pub mod proc_scan;
 pub mod process;
 pub mod process_tree;
+pub(crate) mod socket_table;
 mod throttle;
 mod user;
 pub(crate) mod volume_disk;

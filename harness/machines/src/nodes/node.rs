@@ -180,7 +180,7 @@ pub const NO_PLATFORM: &str = "it needs --compose or --pods";
 
 impl Task {
     /// Returns whether the task kills a running server.
-    pub(super) fn kills(&self) -> bool {
+    pub(crate) fn kills(&self) -> bool {
         matches!(self, Task::Kill | Task::PowerFailure(_) | Task::Damage(_))
     }
 }

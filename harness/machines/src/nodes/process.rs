@@ -2,9 +2,10 @@
 //!
 //! Sending a signal does not prove that it took effect, so every state is read back from `/proc`.
 
+mod log;
+
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
-use std::io::{Read, Seek, SeekFrom};
 use std::os::fd::{OwnedFd, RawFd};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -27,11 +28,13 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use self::log::log_tail;
+pub(crate) use self::log::{log_tail_before, read_log};
 use super::clocks::Family;
 use super::node::exit_of;
 use super::proc_scan::ProcessId;
 use super::process_tree::{self, Tag, Threads};
-use super::user::User;
+use super::user::{Peer, User};
 use super::{host_names, log_relay};
 
 /// How long a signal may take to have an effect.
@@ -45,11 +48,6 @@ const FREEZE_LIMIT: Duration = Duration::from_millis(100);
 const RELAY_LIMIT: Duration = Duration::from_secs(1);
 /// How often `/proc` is polled during these waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// The maximum size of a quoted log tail.
-const TAIL_BYTES: u64 = 16 << 10;
-const TAIL_LINES: usize = 12;
-/// The maximum size of one incremental log read.
-const READ_BYTES: u64 = 1 << 20;
 
 /// An error in starting or signalling a server process.
 #[derive(Debug, Error)]
@@ -153,6 +151,7 @@ pub(crate) struct SpawnOptions {
     pub(super) pipes: Option<[OwnedFd; 2]>,
     /// The simulated disk under its data.
     pub(super) disk: Option<Arc<Disk>>,
+    pub(super) dies_with_harness: bool,
 }
 
 impl ServerProcess {
@@ -160,7 +159,7 @@ impl ServerProcess {
     /// `on_crash` gets the pid if the process exits without a request from the harness.
     pub(crate) fn spawn_with(
         spec: &ProcessSpec,
-        SpawnOptions { netns, clock, host_name, log_name, clears_env, user, pipes, disk }: SpawnOptions,
+        SpawnOptions { netns, clock, host_name, log_name, clears_env, user, pipes, disk, dies_with_harness }: SpawnOptions,
         dir: &Path,
         log: &Path,
         on_crash: impl FnOnce(i32, CrashCause) + Send + 'static,
@@ -195,9 +194,6 @@ impl ServerProcess {
             .kill_on_drop(true);
         if let Some([input, output]) = pipes {
             command.stdin(input).stdout(output);
-            // Such a program also runs without a sandbox, where nothing else ends it if the harness is killed.
-            // SAFETY: between fork and exec only prctl(2) is called, which is a bare system call.
-            unsafe { command.pre_exec(|| Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?)) };
         }
         if spec.program == Program::Own {
             command.arg0("stormglass");
@@ -226,6 +222,10 @@ impl ServerProcess {
         let syncs = disk.map(|disk| SyncObserver::prepare(disk, command.as_std_mut()));
         let syncs = syncs.transpose().map_err(spawn_error)?;
         user.apply(&mut command);
+        if dies_with_harness {
+            // SAFETY: between fork and exec only prctl(2) is called, which is a bare system call.
+            unsafe { command.pre_exec(|| Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?)) };
+        }
         if clock.is_some() {
             ProcessClock::stop_at_exec(command.as_std_mut());
         }
@@ -239,6 +239,7 @@ impl ServerProcess {
         // Attach on this thread, because it is the child's tracer. On error, dropping the child kills
         // it.
         let clock = clock.map(|fault| {
+            let _peer = Peer::of(pid.as_raw());
             let clock = ProcessClock::attach_at_exec(pid.as_raw())?;
             clock.inject(fault)?;
             Ok(clock)
@@ -527,68 +528,5 @@ fn cause(status: ExitStatus) -> CrashCause {
     match Signal::try_from(number) {
         Ok(signal) => CrashCause::signal(signal.as_str()),
         Err(_) => CrashCause::signal(&format!("signal {number}")),
-    }
-}
-
-/// Reads up to [`READ_BYTES`] of a log from offset `from`. Returns the text and the next offset.
-pub(super) fn read_log(log: &Path, from: Option<u64>) -> std::io::Result<(String, u64)> {
-    let mut file = std::fs::File::open(log)?;
-    let Some(from) = from else { return Ok((String::new(), file.metadata()?.len())) };
-    file.seek(SeekFrom::Start(from))?;
-    let mut new = Vec::new();
-    file.take(READ_BYTES).read_to_end(&mut new)?;
-    Ok((String::from_utf8_lossy(&new).into_owned(), from + new.len() as u64))
-}
-
-/// Returns the last lines of a log, or an empty string if it cannot be read.
-pub fn log_tail(log: &Path) -> String {
-    tail_until(log, u64::MAX)
-}
-
-/// Returns the last lines of a process whose successor was started when the log had `length` bytes. `successor`
-/// is the offset of the first line that is known to be from that successor.
-pub(crate) fn log_tail_before(log: &Path, length: u64, successor: Option<u64>) -> String {
-    let end = successor.unwrap_or(u64::MAX);
-    let (later, _) = read_log(log, Some(length)).unwrap_or_default();
-    let own_bytes = usize::try_from(end.saturating_sub(length)).unwrap_or(usize::MAX);
-    let later = later.get(..own_bytes).unwrap_or(&later);
-    // The last lines can reach the log after the news of the next start.
-    tail_until(log, if model::text::stack_trace::has_trace(later) { end } else { length.min(end) })
-}
-
-fn tail_until(log: &Path, end: u64) -> String {
-    let read = || -> std::io::Result<Vec<u8>> {
-        let mut file = std::fs::File::open(log)?;
-        let length = file.metadata()?.len().min(end);
-        file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
-        let mut tail = Vec::new();
-        file.take(length.min(TAIL_BYTES)).read_to_end(&mut tail)?;
-        Ok(tail)
-    };
-    let tail = read().unwrap_or_default();
-    let text = String::from_utf8_lossy(&tail);
-    let lines: Vec<&str> = text.lines().collect();
-    model::text::stack_trace::last_with_traces(&lines, TAIL_LINES).join("\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_lines_of_the_next_start_hide_no_last_words() {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let crash = "w.rb:3: no such job (RuntimeError)\n\tfrom w.rb:9";
-        std::fs::write(&log, format!("{crash}\n{}", "starting\n".repeat(20))).unwrap();
-        assert_eq!(log_tail_before(log.path(), crash.len() as u64 + 1, None), crash);
-
-        std::fs::write(&log, format!("ready\n{crash}\n")).unwrap();
-        assert!(log_tail_before(log.path(), "ready\n".len() as u64, None).ends_with(crash));
-
-        std::fs::write(&log, format!("{crash}\nw.rb:1: refused (IOError)\n\tfrom w.rb:2\n")).unwrap();
-        let successor = crash.len() as u64 + 1;
-        for news in [0, successor, successor + 9] {
-            assert_eq!(log_tail_before(log.path(), news, Some(successor)), crash);
-        }
     }
 }

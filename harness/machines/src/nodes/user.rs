@@ -3,12 +3,13 @@
 use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::Mode;
-use nix::unistd::{getegid, geteuid};
+use nix::unistd::{getegid, geteuid, getgid, getuid};
 use targets::target::Launch;
 use tokio::process::Command;
 
@@ -21,7 +22,13 @@ pub(super) enum User {
     Mapped,
     /// The real `nobody`, for containers, whose seccomp profile forbids user namespaces.
     Switched,
+    /// The same on this machine. It keeps root's access to files, since the run may be in root's home directory.
+    Lowered,
 }
+
+/// Whether a process was started as [`User::Lowered`].
+static HAS_LOWERED: AtomicBool = AtomicBool::new(false);
+const CAP_DAC_OVERRIDE: u32 = 1;
 
 impl User {
     pub(super) fn of(launch: &Launch, in_container: bool) -> Self {
@@ -49,6 +56,11 @@ impl User {
             User::Switched => {
                 command.uid(Launch::NOBODY).gid(Launch::NOBODY);
             }
+            User::Lowered => {
+                HAS_LOWERED.store(true, Relaxed);
+                // SAFETY: between fork and exec only system calls are made, without allocation.
+                unsafe { command.pre_exec(lower) };
+            }
             User::Mapped => {
                 let files = [
                     (c"/proc/self/setgroups", "deny".to_owned()),
@@ -67,6 +79,76 @@ impl User {
             }
         }
     }
+}
+
+fn lower() -> io::Result<()> {
+    nix::sys::prctl::set_keepcaps(true)?;
+    nix::unistd::setgroups(&[])?;
+    nix::unistd::setgid(Launch::NOBODY.into())?;
+    nix::unistd::setuid(Launch::NOBODY.into())?;
+    change_capabilities(|[_, permitted, _]| [permitted & 1 << CAP_DAC_OVERRIDE; 3]);
+    // SAFETY: the call takes no pointer. If it fails, the server reports the files that it cannot open.
+    unsafe {
+        libc::prctl(
+            libc::PR_CAP_AMBIENT,
+            libc::PR_CAP_AMBIENT_RAISE as u64,
+            u64::from(CAP_DAC_OVERRIDE),
+            0_u64,
+            0_u64,
+        )
+    };
+    Ok(())
+}
+
+/// Changes the first 32 of this thread's effective, permitted and inheritable capabilities, if that is allowed.
+fn change_capabilities(change: fn([u32; 3]) -> [u32; 3]) {
+    const VERSION_3: u32 = 0x2008_0522;
+    let mut header = [VERSION_3, 0];
+    let mut sets = [[0_u32; 3]; 2];
+    // SAFETY: both arrays have the layout of capget(2), and outlive the calls.
+    unsafe {
+        if libc::syscall(libc::SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()) == 0 {
+            sets[0] = change(sets[0]);
+            libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr());
+        }
+    }
+}
+
+/// Lets this thread inspect a server that it has [lowered](User::Lowered), until this is dropped. Root in a container
+/// can trace only processes of its own real user.
+pub(super) struct Peer {
+    real_user: u32,
+    real_group: u32,
+}
+
+impl Peer {
+    pub(super) fn of(pid: i32) -> Option<Self> {
+        let is_lowered = HAS_LOWERED.load(Relaxed)
+            && std::fs::metadata(format!("/proc/{pid}")).ok()?.uid() == Launch::NOBODY;
+        is_lowered.then(|| {
+            let before = Peer { real_user: getuid().as_raw(), real_group: getgid().as_raw() };
+            set_ids_of_thread(Launch::NOBODY, Launch::NOBODY);
+            before
+        })
+    }
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        set_ids_of_thread(self.real_user, self.real_group);
+    }
+}
+
+/// The effective user stays root, so this can be undone. After a failure, the inspection reports its own error.
+fn set_ids_of_thread(user: u32, group: u32) {
+    // SAFETY: these calls take no pointers. Unlike the C library's, they affect only this thread.
+    unsafe {
+        libc::syscall(libc::SYS_setresgid, group, -1, -1);
+        libc::syscall(libc::SYS_setresuid, user, -1, -1);
+        libc::setfsgid(group);
+        libc::setfsuid(user);
+    }
+    change_capabilities(|[_, permitted, inheritable]| [permitted, permitted, inheritable]);
 }
 
 /// Makes `nobody` the owner of a directory tree.

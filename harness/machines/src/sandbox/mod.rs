@@ -30,19 +30,19 @@
 pub mod apparmor;
 #[doc(hidden)]
 pub mod container;
+pub(crate) mod guardian;
 mod namespaces;
 mod processes;
 mod scratch;
 pub mod support;
 
-use std::io::{self, Write};
+use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use network::NetlinkError;
 use nix::errno::Errno;
-use nix::sys::signal::SigmaskHow;
-use nix::unistd::ForkResult;
+use nix::sys::signal::Signal;
 use serde::Serialize;
 use thiserror::Error;
 
@@ -171,6 +171,15 @@ fn remedy_or(otherwise: &str) -> String {
     }
 }
 
+/// Says how this machine can be made to allow a sandbox.
+#[doc(hidden)]
+pub fn remedy() -> String {
+    match container::is_inside() || apparmor::restricts_user_namespaces() {
+        true => remedy_or(""),
+        false => ALLOW_NAMESPACES.to_owned(),
+    }
+}
+
 fn unshare_remedy(error: Errno) -> String {
     // AppArmor denies permission. Other errors come from a limit, or from a kernel without namespaces.
     if matches!(error, Errno::EPERM | Errno::EACCES) || container::is_inside() {
@@ -194,34 +203,13 @@ pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
     let fresh_run = namespaces::may_replace_run(&options.keep_visible);
     let privilege = namespaces::unshare()?;
 
-    // Otherwise each process would write the buffered output.
-    let _ = io::stdout().flush();
-    let inherited_mask = processes::block_relayed_signals()?;
-    let (watch, lifeline) =
-        nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(SandboxError::system("create a pipe"))?;
-
-    // SAFETY: the process is single-threaded, so the child can safely call any function.
-    match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork init"))? {
-        ForkResult::Parent { child } => {
-            drop(watch);
-            processes::run_stub(child, lifeline)
-        }
-        ForkResult::Child => drop(lifeline),
-    }
-
-    processes::become_init(watch)?;
-    namespaces::set_up(fresh_run)?;
-    scratch::make_private(&options.keep_visible);
-
-    // SAFETY: init is also single-threaded.
-    match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork the controller"))? {
-        ForkResult::Parent { child } => processes::run_init(child),
-        ForkResult::Child => {}
-    }
-
-    processes::become_controller()?;
-    nix::sys::signal::sigprocmask(SigmaskHow::SIG_SETMASK, Some(&inherited_mask), None)
-        .map_err(SandboxError::system("restore the signal mask"))?;
+    let set_up = || namespaces::set_up(fresh_run).map(|()| scratch::make_private(&options.keep_visible));
+    processes::split(&processes::Init {
+        name: c"stormglass-init",
+        without_stub: Signal::SIGKILL,
+        set_up: &set_up,
+        clean_up: &|| (),
+    })?;
     Ok(Sandbox { privilege, fresh_run, set_up: started.elapsed() })
 }
 

@@ -1,11 +1,12 @@
 //! The three processes of the sandbox: stub, init, controller.
 
+use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigHandler, SigSet, SigmaskHow, Signal, kill, raise, signal, sigprocmask};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::{Pid, setpgid};
+use nix::unistd::{ForkResult, Pid, setpgid};
 
 use super::SandboxError;
 use crate::output;
@@ -27,11 +28,55 @@ const RELAYED: [Signal; 8] = [
     Signal::SIGCONT,
 ];
 
+/// Tells an init that has to clean up that the stub has died.
+pub(super) const ORPHANED: Signal = Signal::SIGALRM;
+
+/// What the process in the middle does.
+pub(super) struct Init<'a> {
+    pub(super) name: &'a std::ffi::CStr,
+    /// The signal that it gets when the stub dies.
+    pub(super) without_stub: Signal,
+    pub(super) set_up: &'a dyn Fn() -> Result<(), SandboxError>,
+    /// Runs before it exits, and again before the stub does.
+    pub(super) clean_up: &'a dyn Fn(),
+}
+
+/// Forks twice, and returns only in the controller. The process must have one thread.
+pub(super) fn split(init: &Init<'_>) -> Result<(), SandboxError> {
+    // Otherwise each process would write the buffered output.
+    let _ = io::stdout().flush();
+    let inherited_mask = block_relayed_signals()?;
+    let (watch, lifeline) =
+        nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(SandboxError::system("create a pipe"))?;
+
+    // SAFETY: the process is single-threaded, so the child can safely call any function.
+    match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork init"))? {
+        ForkResult::Parent { child } => {
+            drop(watch);
+            run_stub(child, lifeline, init)
+        }
+        ForkResult::Child => drop(lifeline),
+    }
+
+    become_init(watch, init)?;
+    (init.set_up)()?;
+
+    // SAFETY: init is also single-threaded.
+    match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork the controller"))? {
+        ForkResult::Parent { child } => run_init(child, init),
+        ForkResult::Child => {}
+    }
+
+    become_controller()?;
+    sigprocmask(SigmaskHow::SIG_SETMASK, Some(&inherited_mask), None)
+        .map_err(SandboxError::system("restore the signal mask"))
+}
+
 /// Blocks the relayed signals so that the stub and init can wait for them. Returns the previous mask.
 ///
 /// This happens before the first fork, so that no signal is lost. It is also required for process 1,
 /// because the kernel discards its signals unless they are handled or blocked.
-pub(super) fn block_relayed_signals() -> Result<SigSet, SandboxError> {
+fn block_relayed_signals() -> Result<SigSet, SandboxError> {
     // An ignored SIGCHLD is inherited and would discard the exit codes of children.
     //
     // SAFETY: the default action installs no handler.
@@ -43,13 +88,13 @@ pub(super) fn block_relayed_signals() -> Result<SigSet, SandboxError> {
 }
 
 fn waited_for() -> SigSet {
-    RELAYED.into_iter().chain([Signal::SIGCHLD]).collect()
+    RELAYED.into_iter().chain([Signal::SIGCHLD, ORPHANED]).collect()
 }
 
 /// Relays signals to init and exits with the controller's code.
 ///
 /// `lifeline` closes when this process exits, which init can detect.
-pub(super) fn run_stub(init: Pid, lifeline: OwnedFd) -> ! {
+fn run_stub(init: Pid, lifeline: OwnedFd, duties: &Init<'_>) -> ! {
     name_process(c"stormglass-stub");
     loop {
         match waited_for().wait() {
@@ -57,6 +102,7 @@ pub(super) fn run_stub(init: Pid, lifeline: OwnedFd) -> ! {
                 let status = waitpid(init, Some(WaitPidFlag::WNOHANG));
                 if let Some(code) = exit_code(status, "the sandbox's init") {
                     drop(lifeline);
+                    (duties.clean_up)();
                     exit_now(code);
                 }
             }
@@ -74,8 +120,9 @@ pub(super) fn run_stub(init: Pid, lifeline: OwnedFd) -> ! {
 }
 
 /// Makes the calling process die with the stub, and moves it to a background process group.
-pub(super) fn become_init(watch: OwnedFd) -> Result<(), SandboxError> {
-    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(SandboxError::system("tie init to the stub"))?;
+fn become_init(watch: OwnedFd, init: &Init<'_>) -> Result<(), SandboxError> {
+    nix::sys::prctl::set_pdeathsig(init.without_stub)
+        .map_err(SandboxError::system("tie init to the stub"))?;
     // If the stub died before the call above, no signal comes. `getppid` cannot detect this, because it
     // always returns 0 in a new namespace.
     let mut ends = [PollFd::new(std::os::fd::AsFd::as_fd(&watch), PollFlags::POLLIN)];
@@ -86,11 +133,16 @@ pub(super) fn become_init(watch: OwnedFd) -> Result<(), SandboxError> {
 }
 
 /// Runs as process 1: relays signals, reaps orphans, and exits with the controller.
-pub(super) fn run_init(controller: Pid) -> ! {
-    name_process(c"stormglass-init");
-    loop {
+fn run_init(controller: Pid, init: &Init<'_>) -> ! {
+    name_process(init.name);
+    let code = loop {
         match waited_for().wait() {
-            Ok(Signal::SIGCHLD) => reap(controller),
+            Ok(Signal::SIGCHLD) => {
+                if let Some(code) = reap(controller) {
+                    break code;
+                }
+            }
+            Ok(ORPHANED) => break HARNESS_FAILURE,
             // SIGTSTP itself could be ignored, and then only the stub would stop.
             Ok(Signal::SIGTSTP) => {
                 let _ = kill(controller, Signal::SIGSTOP);
@@ -100,26 +152,25 @@ pub(super) fn run_init(controller: Pid) -> ! {
             }
             Err(_) => {}
         }
-    }
+    };
+    (init.clean_up)();
+    exit_now(code)
 }
 
-/// Reaps all exited children. If the controller is among them, exits with its code.
-fn reap(controller: Pid) {
+/// Reaps all exited children. If the controller is among them, returns its code.
+fn reap(controller: Pid) -> Option<i32> {
     loop {
         let status = waitpid(None, Some(WaitPidFlag::WNOHANG));
         match status.map(|status| status.pid()) {
             Ok(Some(pid)) if pid != controller => {}
-            Ok(None) => return,
-            _ => match exit_code(status, "the controller") {
-                Some(code) => exit_now(code),
-                None => return,
-            },
+            Ok(None) => return None,
+            _ => return exit_code(status, "the controller"),
         }
     }
 }
 
 /// Makes the calling process die with init, and lets it write to the terminal.
-pub(super) fn become_controller() -> Result<(), SandboxError> {
+fn become_controller() -> Result<(), SandboxError> {
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)
         .map_err(SandboxError::system("tie the controller to init"))?;
     for stop in [Signal::SIGTTIN, Signal::SIGTTOU] {

@@ -15,14 +15,23 @@ use super::{Privilege, SandboxError, ensure_single_thread, exit_now, namespaces}
 #[doc(hidden)]
 pub fn is_possible() -> Result<bool, SandboxError> {
     ensure_single_thread()?;
-    // SAFETY: the default action installs no handler. An ignored SIGCHLD would discard the child's exit code.
-    unsafe { signal(Signal::SIGCHLD, SigHandler::SigDfl) }.map_err(SandboxError::system("reset SIGCHLD"))?;
-    let as_init = || namespaces::set_up(namespaces::may_replace_run(&[])).is_ok();
-    Ok(in_child(&|| namespaces::unshare().is_ok() && in_child(&as_init)))
+    Ok(works())
+}
+
+/// The same with any number of threads. The child allocates, for which the C library prepares at a fork.
+#[doc(hidden)]
+pub fn works() -> bool {
+    // An ignored SIGCHLD would discard the child's exit code. A program with threads may have a handler for it.
+    if ensure_single_thread().is_ok() {
+        // SAFETY: the default action installs no handler.
+        let _ = unsafe { signal(Signal::SIGCHLD, SigHandler::SigDfl) };
+    }
+    let fresh_run = namespaces::may_replace_run(&[]);
+    in_child(&|| namespaces::unshare().is_ok() && in_child(&|| namespaces::set_up(fresh_run).is_ok()))
 }
 
 fn in_child(works: &dyn Fn() -> bool) -> bool {
-    // SAFETY: the process is single-threaded, so the child can safely call any function.
+    // SAFETY: the child takes no lock but that of the allocator.
     match unsafe { fork() } {
         Ok(ForkResult::Child) => exit_now(i32::from(!works())),
         Ok(ForkResult::Parent { child }) => matches!(waitpid(child, None), Ok(WaitStatus::Exited(_, 0))),

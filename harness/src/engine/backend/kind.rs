@@ -3,19 +3,11 @@
 use clap::ValueEnum;
 
 use crate::faults::FaultClass;
-use crate::faults::kinds::network;
+use crate::faults::kinds::network_fault::Carrier;
 use crate::faults::simulated::UNSIMULATED;
 
-/// The fault kinds that need the user-space switch, which only local nodes have.
-pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
-    (FaultClass::Partition, "one-client"),
-    (FaultClass::Network, "duplicate"),
-    (FaultClass::Network, "mixed"),
-    (FaultClass::Network, network::HOLD),
-    (FaultClass::Network, network::HOLD_LINK),
-    // The name of `mixed` in older schedule files.
-    (FaultClass::Network, "foul"),
-];
+/// A firewall cannot tell one client from another.
+pub(crate) const ONE_CLIENT: &[(FaultClass, &str)] = &[(FaultClass::Partition, "one-client")];
 
 /// A Maelstrom program gets the partitions that Maelstrom lacks only by name.
 const NOT_DRAWN_FOR_MAELSTROM: &[(FaultClass, &str)] = &[
@@ -46,6 +38,9 @@ pub(crate) enum BackendKind {
     /// Maelstrom's programs on this machine
     #[value(skip)]
     Routed,
+    /// Processes on this machine, where no sandbox can be created
+    #[value(skip)]
+    Loopback,
     /// A private copy of a Compose project
     #[value(skip)]
     Compose,
@@ -62,7 +57,7 @@ pub(crate) enum BackendKind {
 pub(crate) struct Capabilities {
     pub(crate) servers: ServerPlace,
     pub(crate) links: LinkControl,
-    /// The kinds that a whole class of faults does not include here.
+    /// The kinds that a whole class of faults does not include here, besides those that its carrier lacks.
     pub(crate) not_drawn: &'static [(FaultClass, &'static str)],
 }
 
@@ -86,6 +81,8 @@ pub(crate) enum ServerPlace {
 pub(crate) enum LinkControl {
     /// The user-space switch, which passes every packet.
     Switch,
+    /// A proxy in front of each node, which passes the bytes of TCP connections.
+    Relays,
     /// The firewall of each node.
     Firewall,
     /// A proxy between the clients and the servers.
@@ -98,8 +95,8 @@ impl BackendKind {
     /// Returns the name used on the command line and in stored runs.
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            // Users select both with `--backend local`, and the target decides between them.
-            BackendKind::Local | BackendKind::Routed => "local",
+            // Users select these with `--backend local`, and the target and the machine decide.
+            BackendKind::Local | BackendKind::Routed | BackendKind::Loopback => "local",
             BackendKind::Docker => "docker",
             BackendKind::Ssh => "ssh",
             BackendKind::Simulated => "simulated",
@@ -111,21 +108,20 @@ impl BackendKind {
     }
 
     pub(crate) const fn capabilities(self) -> Capabilities {
-        use LinkControl::{Firewall, Messages, Proxy, Switch};
+        use LinkControl::{Firewall, Messages, Proxy, Relays, Switch};
         use ServerPlace::{
             ChildProcesses, Containers, OtherHosts, PrivateCopy, SharedContainers, Simulator, Unmanaged,
         };
         let (servers, links, not_drawn) = match self {
             BackendKind::Local => (ChildProcesses, Switch, [].as_slice()),
-            BackendKind::Docker => (Containers, Firewall, SWITCH_ONLY_FAULTS),
-            BackendKind::Ssh => (OtherHosts, Firewall, SWITCH_ONLY_FAULTS),
+            BackendKind::Loopback => (ChildProcesses, Relays, [].as_slice()),
+            BackendKind::Docker => (Containers, Firewall, ONE_CLIENT),
+            BackendKind::Ssh => (OtherHosts, Firewall, ONE_CLIENT),
             BackendKind::Simulated => (Simulator, Messages, UNSIMULATED),
-            BackendKind::Endpoints => (Unmanaged, Proxy, SWITCH_ONLY_FAULTS),
+            BackendKind::Endpoints => (Unmanaged, Proxy, ONE_CLIENT),
             BackendKind::Routed => (ChildProcesses, Messages, NOT_DRAWN_FOR_MAELSTROM),
-            BackendKind::Compose => (PrivateCopy, Firewall, SWITCH_ONLY_FAULTS),
-            BackendKind::RunningContainers | BackendKind::Pods => {
-                (SharedContainers, Firewall, SWITCH_ONLY_FAULTS)
-            }
+            BackendKind::Compose => (PrivateCopy, Firewall, ONE_CLIENT),
+            BackendKind::RunningContainers | BackendKind::Pods => (SharedContainers, Firewall, ONE_CLIENT),
         };
         Capabilities { servers, links, not_drawn }
     }
@@ -157,7 +153,7 @@ impl Capabilities {
         matches!(self.servers, ServerPlace::Unmanaged | ServerPlace::SharedContainers)
     }
 
-    /// Returns whether the servers are programs of this machine. They can have a FUSE disk, and end with the run's
+    /// Returns whether the servers are programs of this machine. They end with the run's
     /// process.
     pub(crate) fn has_local_processes(self) -> bool {
         self.servers == ServerPlace::ChildProcesses
@@ -173,6 +169,17 @@ impl Capabilities {
         !self.is_shared() && !self.has_virtual_time()
     }
 
+    /// Returns what performs the faults on its links, unless they carry whole messages.
+    pub(crate) fn carrier(self) -> Option<Carrier> {
+        match self.links {
+            LinkControl::Switch => Some(Carrier::Switch),
+            LinkControl::Relays => Some(Carrier::Relays),
+            LinkControl::Firewall => Some(Carrier::Queue),
+            LinkControl::Proxy => Some(Carrier::Proxy),
+            LinkControl::Messages => None,
+        }
+    }
+
     /// Returns whether faults reach only the clients' connections.
     pub(crate) fn has_proxy(self) -> bool {
         self.links == LinkControl::Proxy
@@ -186,7 +193,8 @@ impl Capabilities {
     /// Returns whether the calls of one role to another can be watched. Those of shared containers have the data of
     /// other users.
     pub(crate) fn sees_calls_between_roles(self) -> bool {
-        self.links == LinkControl::Switch || self.servers == ServerPlace::PrivateCopy
+        matches!(self.links, LinkControl::Switch | LinkControl::Relays)
+            || self.servers == ServerPlace::PrivateCopy
     }
 
     /// Returns whether the traffic between nodes passes through this process.

@@ -7,6 +7,7 @@
 mod kind;
 mod message_links;
 pub(crate) mod routed;
+pub(crate) mod sandbox_policy;
 pub(crate) mod simulated;
 
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use std::time::Instant;
 use machines::backend::docker::{self, CleanupProcess};
 use machines::backend::local::{self, LocalOptions};
 use machines::backend::ssh::{self, SshHost, SshNode, SshOptions};
-use machines::backend::{Environment, attached, endpoints};
+use machines::backend::{Environment, attached, endpoints, loopback};
 use machines::interrupt::Interrupt;
 use machines::nodes::kept::Keeping;
 use machines::nodes::{OnCrash, host_names};
@@ -24,9 +25,7 @@ use serde_json::{Value as Json, json};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::faults::FaultClass;
-pub(crate) use kind::{
-    BackendKind, Capabilities, LinkControl, POWER_FAILURES, SWITCH_ONLY_FAULTS, ServerPlace,
-};
+pub(crate) use kind::{BackendKind, Capabilities, LinkControl, ONE_CLIENT, POWER_FAILURES, ServerPlace};
 use simulated::Simulation;
 
 /// A [`BackendKind`] with its options.
@@ -34,6 +33,8 @@ use simulated::Simulation;
 pub(crate) enum Backend {
     /// Sandboxed processes on this machine.
     Local(LocalOptions),
+    /// The same without a sandbox.
+    Loopback(loopback::Options),
     /// One Docker container per node.
     Docker(docker::Options),
     /// One remote host per node.
@@ -57,6 +58,8 @@ pub(crate) enum Backend {
 pub(crate) enum PreparedBackend {
     /// The controller has entered its namespaces.
     Sandbox(Sandbox, LocalOptions),
+    /// The guardian is running.
+    Loopback(loopback::Prepared),
     /// The container cleanup process is running.
     Docker(CleanupProcess, docker::Options),
     /// No setup is needed: agents clean up when they lose the controller.
@@ -78,6 +81,7 @@ impl Backend {
     pub(crate) const fn kind(&self) -> BackendKind {
         match self {
             Backend::Local(_) => BackendKind::Local,
+            Backend::Loopback(_) => BackendKind::Loopback,
             Backend::Docker(_) => BackendKind::Docker,
             Backend::Ssh { .. } => BackendKind::Ssh,
             Backend::Endpoints => BackendKind::Endpoints,
@@ -140,6 +144,7 @@ impl Backend {
                 host_names::prepare();
                 PreparedBackend::Sandbox(sandbox, options.clone())
             }
+            Backend::Loopback(options) => PreparedBackend::Loopback(options.prepare()?),
             Backend::Routed(options) => {
                 let _ = std::fs::create_dir_all(out);
                 let enter = || sandbox::enter(&sandbox::Options { keep_visible: vec![out.to_owned()] });
@@ -200,6 +205,7 @@ impl PreparedBackend {
             PreparedBackend::Sandbox(_, options) => {
                 local::create_with_roles(names, roles, &options, on_crash)?
             }
+            PreparedBackend::Loopback(prepared) => loopback::create(prepared, nodes, on_crash)?,
             PreparedBackend::Docker(cleanup, options) => {
                 let environment = runtime.block_on(interrupt.or(docker::create(
                     keeping.known_ranges(),

@@ -7,7 +7,8 @@ use machines::nodes::links::NO_MESSAGES;
 use serde::Serialize;
 
 use super::{Finding, has_sandbox, missing_reason};
-use crate::engine::backend::{BackendKind, LinkControl, POWER_FAILURES, SWITCH_ONLY_FAULTS, ServerPlace};
+use crate::engine::backend::{BackendKind, LinkControl, ONE_CLIENT, POWER_FAILURES, ServerPlace};
+use crate::faults::kinds::network_fault::Carrier;
 use crate::faults::kinds::{network, shuffle};
 use crate::faults::{FaultClass, PartitionKind, simulated};
 
@@ -19,7 +20,7 @@ pub(crate) fn kinds_on_endpoints(class: FaultClass) -> Vec<&'static str> {
             .filter(|shape| !shape.is_drawn())
             .map(PartitionKind::name)
             .collect(),
-        FaultClass::Network => network::on_endpoints().collect(),
+        FaultClass::Network => Carrier::Proxy.varieties().collect(),
         _ => Vec::new(),
     }
 }
@@ -53,7 +54,9 @@ type Needs = &'static [&'static [&'static str]];
 
 /// Returns the capabilities that a fault class needs on a backend, or why the backend never supports it.
 const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'static str> {
-    use BackendKind::{Compose, Docker, Endpoints, Local, Pods, Routed, RunningContainers, Simulated, Ssh};
+    use BackendKind::{
+        Compose, Docker, Endpoints, Local, Loopback, Pods, Routed, RunningContainers, Simulated, Ssh,
+    };
     use FaultClass::*;
     Ok(match (class, backend) {
         (Shuffle, Simulated | Routed) => &[],
@@ -73,6 +76,9 @@ const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'stati
         // The engine or the cluster may be on another machine.
         (_, Compose | RunningContainers | Pods) => &[],
         (Replace, _) => return Err("it recreates a container or a pod, and needs --compose or --pods"),
+        (Disk, Loopback) => return Err("its file system needs a sandbox; `kill` and `wipe` do not"),
+        (Clock, Loopback) => &[&["ptrace"]],
+        (_, Loopback) => &[],
         // A kernel bridge supports partitions, though not link conditions.
         (Partition, Local) => &[&["sandbox"], &["TAP", "AF_PACKET", "nftables"]],
         (Partition, Docker) => &[&["Docker"], &["nftables"]],
@@ -190,18 +196,18 @@ fn first_lack(
     {
         return Some(format!("a volume can only lose power; use {}", POWER_FAILURES.join(", ")));
     }
-    if capabilities.has_proxy() {
-        let possible = kinds_on_endpoints(class);
-        let mut others = class.varieties().iter().filter(|variety| !possible.contains(&variety.name));
-        return others.any(|variety| Some(variety.name) == kind).then(|| {
-            format!(
-                "it changes packets, which the proxy for --endpoint does not see; use {}",
-                possible.join(", ")
-            )
+    if let (FaultClass::Network, Some(kind), Some(carrier)) = (class, kind, capabilities.carrier())
+        && let Some(reason) = carrier.lack(kind)
+    {
+        let has_list = carrier == Carrier::Proxy;
+        return Some(if has_list {
+            format!("{reason}; use {}", kinds_on_endpoints(class).join(", "))
+        } else {
+            reason.to_owned()
         });
     }
-    if capabilities.links != LinkControl::Switch
-        && kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind)))
+    if capabilities.links == LinkControl::Firewall
+        && kind.is_some_and(|kind| ONE_CLIENT.contains(&(class, kind)))
     {
         return Some("it needs the local backend".to_owned());
     }
@@ -228,7 +234,9 @@ pub(crate) fn lack_of_machine(class: FaultClass, backend: BackendKind) -> Option
 
 fn find(findings: &[Finding], fault: FaultClass, backend: Backend) -> FaultFinding {
     let works = |name: &&str| findings.iter().any(|finding| finding.name == *name && finding.works);
-    let missing = match needs(backend.kind(), fault) {
+    let kind =
+        if backend == Backend::Local && !works(&"sandbox") { BackendKind::Loopback } else { backend.kind() };
+    let missing = match needs(kind, fault) {
         Err(reason) => Some(reason.to_owned()),
         Ok(needs) => {
             let unmet = needs.iter().find(|any| !any.iter().any(works));

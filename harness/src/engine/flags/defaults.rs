@@ -7,7 +7,7 @@ use targets::internal::attached::compose_fields;
 use targets::internal::{is_routed, is_stepped};
 
 use super::args::RunArgs;
-use crate::engine::backend::BackendKind;
+use crate::engine::backend::{BackendKind, sandbox_policy};
 use crate::engine::lookup::is_file_name;
 
 /// The default cluster size.
@@ -53,5 +53,9 @@ pub(crate) fn backend_kind(args: &RunArgs) -> BackendKind {
         }
         (true, None) => BackendKind::Local,
     });
-    if kind == BackendKind::Local && is_routed(&args.target) { BackendKind::Routed } else { kind }
+    match kind {
+        BackendKind::Local if is_routed(&args.target) => BackendKind::Routed,
+        BackendKind::Local if !sandbox_policy::uses_sandbox() => BackendKind::Loopback,
+        kind => kind,
+    }
 }

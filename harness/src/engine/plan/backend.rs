@@ -5,7 +5,7 @@ use std::sync::Arc;
 use disk::NameRule;
 use machines::backend::local::LocalOptions;
 use machines::backend::ssh::SshOptions;
-use machines::backend::{attached, docker};
+use machines::backend::{attached, docker, loopback};
 use targets::TargetOptions;
 use targets::adapter::Adapter;
 use targets::internal::maelstrom::{Maelstrom, Settings};
@@ -32,6 +32,9 @@ pub(super) fn node_names(
         _ if Maelstrom::of(target).is_some() => bad(
             "Maelstrom programs run as local processes in real time; use `run` or `hunt` without another backend",
         ),
+        _ if let given @ [_, ..] = target.existing_servers().given() => {
+            Ok(given.iter().map(|it| it.name.clone()).collect())
+        }
         _ if !target.roles().is_empty() => {
             Ok(target.roles().iter().flat_map(|role| role.nodes.clone()).collect())
         }
@@ -58,10 +61,14 @@ pub(super) fn configure(
         BackendKind::Ssh if args.hosts.is_empty() => {
             bad("--backend ssh: specify a host for each node, such as `--node root@db1 --node root@db2`")
         }
-        BackendKind::Local | BackendKind::Routed | BackendKind::Docker if !args.hosts.is_empty() => {
+        BackendKind::Local | BackendKind::Loopback | BackendKind::Routed | BackendKind::Docker
+            if !args.hosts.is_empty() =>
+        {
             bad("--node requires `--backend ssh`; remove --node or change the backend")
         }
-        BackendKind::Local | BackendKind::Routed | BackendKind::Ssh if args.image.is_some() => {
+        BackendKind::Local | BackendKind::Loopback | BackendKind::Routed | BackendKind::Ssh
+            if args.image.is_some() =>
+        {
             bad("--image requires `--backend docker`; remove --image or change the backend")
         }
         BackendKind::Docker | BackendKind::Ssh if args.pcap.is_some() || args.mtu.is_some() => {
@@ -86,6 +93,11 @@ pub(super) fn configure(
             Ok(Backend::Ssh { hosts: args.hosts.clone(), options })
         }
         BackendKind::Local => Ok(Backend::Local(local(args, options.seed, fault_plan, partitioned_clients))),
+        BackendKind::Loopback => Ok(Backend::Loopback(loopback::Options {
+            local: local(args, options.seed, fault_plan, partitioned_clients),
+            needs: target.without_sandbox(options),
+            direct_client: None,
+        })),
         BackendKind::Routed => Ok(Backend::Routed(routed::Options {
             local: local(args, options.seed, fault_plan, partitioned_clients),
             target: Arc::clone(target),

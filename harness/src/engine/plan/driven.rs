@@ -4,10 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use disk::NameRule;
+use machines::backend::loopback;
+use network::address::MAX_NODES;
 use network::client_number;
 use results::internal::NO_FAULTS;
 use targets::adapter::Adapter;
 use targets::internal::attached::{BARE_PROJECT, bare_project};
+use targets::internal::{GivenServer, GivenServers};
 use targets::proxy::OutsideClient;
 
 use super::Plan;
@@ -20,7 +23,7 @@ use crate::engine::flags::{Concurrency, DEFAULT_RATE, RunArgs, rerun};
 use crate::engine::lookup::{PlanError, is_file_name, target_by_name};
 use crate::engine::test_link::TestLink;
 use crate::faults::entry::Entry;
-use crate::faults::kinds::network::RESET;
+use crate::faults::kinds::network_fault::Carrier;
 use crate::faults::{Fault, FaultClass, PartitionKind, Step, Trigger};
 
 /// No fault or workload of a test lasts longer.
@@ -52,12 +55,23 @@ fn bad<T>(message: impl Into<String>) -> Result<T, PlanError> {
     Err(PlanError::Bad(message.into()))
 }
 
-/// Like [`target_by_name`]. Tests can also do with a Compose project alone.
+/// Like [`target_by_name`]. Tests can also do with a Compose project alone, or with any running servers.
 pub(super) fn target(args: &RunArgs) -> Result<Arc<dyn Adapter>, PlanError> {
     if args.is_driven && args.target == BARE_PROJECT && !args.containers.compose.is_empty() {
         return Ok(Arc::new(bare_project().or_else(|error| bad(error.to_string()))?));
     }
-    target_by_name(&args.target)
+    if !args.is_driven || args.endpoint.is_empty() {
+        return target_by_name(&args.target);
+    }
+    let named = (args.target != GivenServers::NAME).then(|| target_by_name(&args.target)).transpose()?;
+    match named {
+        Some(target) if target.about().endpoint_kind.is_some() => Ok(target),
+        _ if args.workload.is_some() => bad(GivenServers::NO_CLIENTS),
+        _ if args.endpoint.len() > MAX_NODES => bad(format!("a test can name at most {MAX_NODES} servers")),
+        like => Ok(Arc::new(
+            GivenServers::new(&args.endpoint, like.as_deref()).or_else(|error| bad(error.reason))?,
+        )),
+    }
 }
 
 /// A test that names a built-in server usually needs it as a dependency, and one node is enough for that.
@@ -76,7 +90,10 @@ fn for_tests(typed: &RunArgs) -> Result<RunArgs, PlanError> {
         return bad("--no-proxy and --dry-run would leave a test without addresses; remove them");
     }
     let mut args = RunArgs { is_driven: true, keep_going: true, fail_on_log_errors: true, ..typed.clone() };
-    if args.target == "." || is_compose_file(&args.target) {
+    if GivenServer::is_meant(&args.target) {
+        let servers = std::mem::replace(&mut args.target, GivenServers::NAME.to_owned());
+        args.endpoint.splice(..0, servers.split_whitespace().map(str::to_owned));
+    } else if args.target == "." || is_compose_file(&args.target) {
         let file = std::mem::replace(&mut args.target, BARE_PROJECT.to_owned());
         args.containers.compose.insert(0, file.into());
     }
@@ -104,12 +121,17 @@ impl Plan {
         if typed.faults.is_none() {
             plan.prepare_for_any_fault();
         }
-        if let Backend::Local(options) = &mut plan.backend {
-            options.lone_clients.get_or_insert_default();
-        }
         // The test's own command repeats it.
         plan.rerun.clear();
         let client = if args.workload.is_some() { plan.concurrency } else { 0 };
+        if let Backend::Loopback(options) = &mut plan.backend {
+            options.direct_client = Some(client);
+        }
+        if let Backend::Local(local) | Backend::Loopback(loopback::Options { local, .. }) = &mut plan.backend
+        {
+            local.lone_clients.get_or_insert_default();
+            plan.keeping.offer_cache();
+        }
         let outside = OutsideClient::new(client).or_else(|error| {
             bad(format!("cannot open the ports for the test: {error}; raise `ulimit -n`"))
         })?;
@@ -225,6 +247,12 @@ impl Plan {
 
     /// Refuses a fault that would affect less of a service than it seems to, and so could pass a test for nothing.
     fn check_reach(&self, entry: &str, step: &Step) -> Result<(), PlanError> {
+        if let [first, _, ..] = self.target.existing_servers().given()
+            && !entry.contains('@')
+            && step.call_point().is_none()
+        {
+            return bad(format!("with several servers, name one, as in `{entry}@{}`", first.name));
+        }
         let [_, .., role] = self.target.roles() else { return Ok(()) };
         let role = step.place_name().unwrap_or(&role.name);
         if Entry::parse(entry)?.fault == FaultClass::Partition.name() {
@@ -235,7 +263,8 @@ impl Plan {
             step.fault.nodes().unwrap_or_default().iter().any(|end| client_number(end).is_some());
         let reaches_roles = backend.has_local_processes()
             || step.acts_on_one_call()
-            || backend.sees_calls_between_roles() && step.fault.kind() == RESET;
+            || backend.sees_calls_between_roles()
+                && step.network_fault().is_some_and(|fault| Carrier::Queue.refusal(fault).is_none());
         if step.fault.acts_on_connections() && !names_clients && !reaches_roles {
             return bad(format!(
                 "`{entry}` reaches the connections between services only on local nodes; use `partition` or \

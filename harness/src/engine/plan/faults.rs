@@ -311,7 +311,11 @@ fn drawn(
         }
         let narrowed = spec.narrowed();
         let kind = narrowed.as_ref().map(|(_, kind)| kind.as_str());
-        let why = spec.classes().into_iter().find_map(|class| unavailable_reason(class, kind, cluster));
+        // The clients' own proxy has more than the relays do.
+        let of_links = kind.filter(|_| {
+            cluster.backend_kind != BackendKind::Loopback || !connections::is_for_clients(&spec, cluster)
+        });
+        let why = spec.classes().into_iter().find_map(|class| unavailable_reason(class, of_links, cluster));
         match places.narrow(&mut request) {
             // The reason for the whole target says more.
             Err(_) if why.is_some() => {}
@@ -409,6 +413,12 @@ fn drawn(
 fn not_drawn(cluster: &ClusterInfo<'_>, is_profile: bool) -> Vec<(FaultClass, &'static str)> {
     let about = cluster.target.about();
     let mut kinds = cluster.backend().not_drawn.to_vec();
+    if let Some(carrier) = cluster.backend().carrier() {
+        let varieties = FaultClass::Network.varieties().iter().map(|variety| variety.name);
+        kinds.extend(
+            varieties.filter(|name| carrier.lack(name).is_some()).map(|name| (FaultClass::Network, name)),
+        );
+    }
     if is_profile && cluster.backend().has_local_processes() && !about.restarts_after_fsync_error {
         kinds.push((FaultClass::Disk, "fsync-error"));
     }

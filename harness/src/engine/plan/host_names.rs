@@ -24,6 +24,7 @@ pub(super) fn warning(backend: &Backend, has_client_programs: bool) -> Option<St
              program uses only the addresses of its greeting"
         }
         Backend::Local(_)
+        | Backend::Loopback(_)
         | Backend::Docker(_)
         | Backend::Endpoints
         | Backend::Attached(_)

@@ -6,7 +6,7 @@ use workloads::Workload;
 
 use super::workload::Chosen;
 use crate::engine::flags::RunArgs;
-use crate::engine::lookup::PlanError;
+use crate::engine::lookup::{PlanError, is_file_name};
 use crate::engine::secrets;
 
 const ISOLATION: &str = "isolation";
@@ -114,7 +114,13 @@ pub(super) fn split_options(
             defaults.retain(|(name, _)| *name != setting);
             chosen.settings.push(format!("{setting}={value}"));
         } else if of_target.is_none() {
-            return Err(PlanError::unknown("option for this target", name, &known));
+            let error = PlanError::unknown("option for this target", name, &known);
+            return Err(match known.contains(&"settings") && !is_file_name(&args.target) {
+                true => PlanError::Bad(format!(
+                    "{error}\nFor a setting of the server, write settings={name}=VALUE"
+                )),
+                false => error,
+            });
         }
     }
     // The requests of some sets and counters look alike.
@@ -133,6 +139,8 @@ impl super::Plan {
     /// Returns the values of the secret options, and the secrets that the environment gives to servers or `templates`.
     pub(crate) fn secrets_with(&self, templates: &[String]) -> Vec<String> {
         let mut all = secrets::given::in_environment(templates);
+        all.extend(self.target.existing_servers().given().iter().filter_map(|server| server.password()));
+        all.extend(targets::internal::unsandboxed::password().map(str::to_owned));
         all.retain(|secret| secret.len() >= secrets::MIN_SECRET_BYTES);
         all.extend(self.secrets().into_iter().map(str::to_owned));
         all.extend(secrets::given::in_target_file(self.target.as_ref(), &self.options));

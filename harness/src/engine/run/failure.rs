@@ -25,7 +25,7 @@ pub enum ExecuteError {
     /// The program of `--client` did not complete its handshake.
     #[error("--client: {0}")]
     Program(String),
-    /// The client program lacks an operation that the workload needs.
+    /// The client program lacks an operation that the workload needs, or a test has fixed a port that is taken.
     #[error("{0}")]
     Unsupported(String),
     /// The operations before the load did not succeed.

@@ -10,6 +10,7 @@ pub mod limit;
 pub mod membership;
 pub(crate) mod named;
 pub mod network;
+pub(crate) mod network_fault;
 pub(crate) mod process;
 pub(crate) mod rolling;
 pub(crate) mod shuffle;

@@ -16,9 +16,6 @@ pub(crate) const CLOSE: &str = "close";
 pub(crate) const HALF_OPEN: &str = "half-open";
 pub(crate) const LATE: &str = "late";
 
-/// The varieties that act on the connections of clients and between roles. Their name determines what their
-/// conditions mean.
-pub(crate) const ON_CONNECTIONS: [&str; 5] = [CUT, RESET, HALF_OPEN, LATE, CLOSE];
 pub(crate) const NEEDS_SOCKETS: &str = "it acts on TCP connections, which these servers do not have; use real \
     servers, or partition:unreachable or partition:one-client";
 
@@ -196,11 +193,6 @@ pub(crate) fn links(variety: &str, nodes: &[String], names: &[String]) -> Vec<(S
     all.filter(|(from, to)| from != to && is_affected(from, to))
         .map(|(from, to)| (from.clone(), to.clone()))
         .collect()
-}
-
-/// Returns the varieties that the proxy injects. The others change packets, which it does not see.
-pub(crate) fn on_endpoints() -> impl Iterator<Item = &'static str> {
-    ["delay", "lag", "reorder", "rate"].into_iter().chain(ON_CONNECTIONS)
 }
 
 /// Splits the nodes and clients in parentheses, as in `network:reset(n2+client-0)`.

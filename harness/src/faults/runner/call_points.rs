@@ -25,7 +25,8 @@ use super::clients::Victim;
 use super::events::{POINT, RESTART, prelude_event};
 use super::outcome::{Healing, Injection};
 use crate::faults::call_links::{CallLinks, is_of_client};
-use crate::faults::kinds::network::{CLOSE, LATE, RESET};
+use crate::faults::kinds::network::{LATE, RESET};
+use crate::faults::kinds::network_fault::AtCall;
 use crate::faults::{Fault, NodeSelector, Step, Trigger};
 
 /// The file of a run that says how often each call was made during the load.
@@ -227,9 +228,11 @@ impl FaultRunner {
             Fault::KillClient(_) => return Some(self.clients.kill(victim()?).await),
             Fault::PauseClient(_) => return Some(self.clients.pause(step.id, victim()?).await),
             _ if !step.acts_on_one_call() => return None,
-            fault if fault.kind() == RESET => (Order::Resolve(step.id, Fate::Reset), "connections_reset"),
-            fault if fault.kind() == CLOSE => (Order::Resolve(step.id, Fate::Close), "connections_closed"),
-            _ => (Order::Keep(step.id, caught.ends.clone()), "calls_held"),
+            _ => match step.network_fault()?.at_call()? {
+                AtCall::Reset => (Order::Resolve(step.id, Fate::Reset), "connections_reset"),
+                AtCall::Close => (Order::Resolve(step.id, Fate::Close), "connections_closed"),
+                AtCall::Keep => (Order::Keep(step.id, caught.ends.clone()), "calls_held"),
+            },
         };
         Some(match self.order(order).await.caught {
             Some(_) => Injection::Installed(json!({ effect: 1 })),

@@ -5,18 +5,9 @@
 //!
 //! # Adding a connection fault
 //!
-//! These faults are matched by name, so the compiler does not report a place that is missing.
-//!
-//! | part | place |
-//! |---|---|
-//! | Its name and its row | `harness/src/faults/kinds/network.rs` |
-//! | Its rule for each carrier | `rules.rs` |
-//! | The proxy of the clients | `targets/src/io/proxy/{rule,connection}.rs` |
-//! | The switch between roles | `harness/network/src/switch/connections.rs` |
-//! | Refusing it where no carrier has it | `harness/src/engine/plan/faults/{connections,call_points}.rs` |
-//! | Its effect on a held call | `targets/calls/src/gate.rs`, `harness/network/src/switch/flows.rs`, `harness/src/faults/runner/call_points.rs` |
-//! | Hunts | `harness/src/drivers/hunt/choice.rs`, `harness/src/drivers/hunt/own_code/` |
-//! | The advice after a violation | `results/src/account/explanation/next_step.rs` |
+//! Add its row to `harness/src/faults/kinds/network.rs`, and its meaning to `harness/src/faults/kinds/network_fault.rs`.
+//! The compiler then asks for each carrier. A new effect on bytes is in `targets/src/io/proxy/{rule,connection}.rs`, and
+//! one on segments in `harness/network/src/switch/connections.rs`. Hunts choose in `harness/src/drivers/hunt/choice.rs`.
 
 mod rules;
 
@@ -46,8 +37,9 @@ const MIN_WAIT: Duration = Duration::from_secs(2);
 
 /// What applies a step's fault to the connections between nodes.
 #[derive(Clone)]
-enum Carrier {
+enum Between {
     Switch,
+    Relays(Arc<Proxy>),
     /// Those that watch the calls of containers, with their order.
     Agents(Order),
 }
@@ -57,7 +49,7 @@ pub(super) struct ConnectionFaults {
     links: Arc<dyn Links>,
     names: Vec<String>,
     roles: Vec<Role>,
-    between_roles: Mutex<BTreeMap<u64, Carrier>>,
+    between_roles: Mutex<BTreeMap<u64, Between>>,
 }
 
 impl ConnectionFaults {
@@ -92,15 +84,19 @@ impl ConnectionFaults {
     ) -> Injection {
         let rule = Degradation::new(step, conditions, ends, &self.names);
         if let Some(fault) = rule.in_switch(self.links_between_roles(step, ends), step.seed()) {
-            let ends = |&(caller, callee): &(usize, usize)| Ends {
+            let named = |&(caller, callee): &(usize, usize)| Ends {
                 caller: self.names[caller].clone(),
                 callee: self.names[callee].clone(),
             };
-            let order = Order::Reset(step.id, fault.links.iter().map(ends).collect(), fault.share);
-            if self.links.break_connections(step.id, fault) {
-                self.between_roles().insert(step.id, Carrier::Switch);
+            let order = Order::Reset(step.id, fault.links.iter().map(named).collect(), fault.share);
+            if let Some(relays) = self.links.relays() {
+                let rule = Degradation::new(step, conditions, ends, &self.names);
+                relays.inject(step.id, Arc::new(rule.in_relays(fault.links)));
+                self.between_roles().insert(step.id, Between::Relays(Arc::clone(relays)));
+            } else if self.links.break_connections(step.id, fault) {
+                self.between_roles().insert(step.id, Between::Switch);
             } else if step.resets_between_places() || watchers.has(step.id) && step.fault.kind() == RESET {
-                self.between_roles().insert(step.id, Carrier::Agents(order.clone()));
+                self.between_roles().insert(step.id, Between::Agents(order.clone()));
                 self.links.order_calls(&order).await;
             }
         }
@@ -126,6 +122,27 @@ impl ConnectionFaults {
             evidence.remove(results::nemesis::NO_EFFECT);
             evidence.insert("on_connections_of_test".to_owned(), json!(counts));
         }
+    }
+
+    /// Lets the proxy refuse connections to the nodes that `stopping` brings down.
+    pub(super) async fn while_stopping(
+        &self,
+        nodes: &[String],
+        is_sudden: bool,
+        stopping: impl Future<Output = Injection>,
+    ) -> Injection {
+        let servers = Vec::from_iter((0..self.names.len()).filter(|at| nodes.contains(&self.names[*at])));
+        if is_sudden {
+            self.proxy.expect_kill(&servers);
+        }
+        let injection = stopping.await;
+        self.proxy.probe(&servers).await;
+        injection
+    }
+
+    /// Accepts connections again for the servers that have come back.
+    pub(super) async fn reopen(&self) {
+        self.proxy.probe(&[]).await;
     }
 
     /// Returns the links between different roles that have one of `ends` on either side, or those between the step's places.
@@ -179,7 +196,7 @@ impl ConnectionFaults {
         Healing::done(self.evidence(&effects, &between_roles))
     }
 
-    fn between_roles(&self) -> MutexGuard<'_, BTreeMap<u64, Carrier>> {
+    fn between_roles(&self) -> MutexGuard<'_, BTreeMap<u64, Between>> {
         self.between_roles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -191,7 +208,8 @@ impl ConnectionFaults {
     async fn broken_between_roles(&self, id: u64) -> ConnectionCounts {
         let carrier = self.between_roles().get(&id).cloned();
         match carrier {
-            Some(Carrier::Agents(order)) => self.ask_agents(&order).await,
+            Some(Between::Agents(order)) => self.ask_agents(&order).await,
+            Some(Between::Relays(relays)) => relays.effects(id).counts,
             _ => self.links.broken_connections(id),
         }
     }
@@ -199,7 +217,8 @@ impl ConnectionFaults {
     async fn heal(&self, id: u64) -> (Effects, ConnectionCounts) {
         let carrier = self.between_roles().remove(&id);
         let between_roles = match carrier {
-            Some(Carrier::Agents(_)) => self.ask_agents(&Order::Resolve(id, Fate::Pass)).await,
+            Some(Between::Agents(_)) => self.ask_agents(&Order::Resolve(id, Fate::Pass)).await,
+            Some(Between::Relays(relays)) => relays.heal(id).await.counts,
             _ => self.links.heal_connections(id),
         };
         (self.proxy.heal(id).await, between_roles)

@@ -79,6 +79,19 @@ impl FaultRunner {
         demanded
     }
 
+    /// Awaits a fault that ends servers, and shows that to those who call them through the proxy.
+    pub(super) async fn stopping(
+        &self,
+        nodes: &[String],
+        is_sudden: bool,
+        fault: impl Future<Output = Injection>,
+    ) -> Injection {
+        match &self.own_connections {
+            Some(connections) => connections.while_stopping(nodes, is_sudden, fault).await,
+            None => fault.await,
+        }
+    }
+
     /// A schedule skips the power failure of a server without files, since that tests no disk. A caller's test is about
     /// its data, which such a server loses with its memory.
     pub(super) async fn stop_and_alter_files(&self, id: u64, nodes: &[String], task: &Task) -> Injection {

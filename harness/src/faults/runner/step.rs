@@ -216,6 +216,9 @@ impl FaultRunner {
         if let Some(connections) = self.own_connections.as_ref().filter(|_| self.outside_client.is_some()) {
             connections.end_extension(step.id, &mut healing).await;
         }
+        if let Some(connections) = &self.own_connections {
+            connections.reopen().await;
+        }
         if let Some(error) = &healing.error {
             self.watchers.note(step.id, |state| state.problem = Some(Problem::NotHealed(error.clone())));
         }
@@ -226,7 +229,13 @@ impl FaultRunner {
         self.show_change(&step, None);
         if healing.evidence[ESCAPED] == true {
             let how = healing.evidence[NO_EFFECT].as_str().unwrap_or_default();
-            record_event(&self.recorder, &WarningEvent::new(format!("a partition does not count: {how}")));
+            record_event(
+                &self.recorder,
+                &WarningEvent::new(format!(
+                    "a {} does not count: {how}",
+                    if step.network_fault().is_some() { "network fault" } else { "partition" }
+                )),
+            );
             self.watchers.note(step.id, |state| state.problem = Some(Problem::NoEffect(how.to_owned())));
         }
         let took_effect = is_installed && healing.evidence[NO_EFFECT].is_null();

@@ -81,7 +81,8 @@ fn advice_on_faults(record: &Record<'_>, evidence: &Evidence, (from, to): (u64, 
         return Some(format!("that a server reads all its old data after the change to {change}"));
     }
     let breaks_connections = |it: &&Attempt| {
-        it.class == "network" && matches!(it.kind.as_deref(), Some("cut" | "reset" | "half-open" | "late"))
+        it.class == "network"
+            && it.kind.as_deref().is_some_and(|kind| model::names::CONNECTION_FAULTS.contains(&kind))
     };
     let is_doubled = matches!(anomaly_name(anomaly(evidence)), "above-upper-bound" | "duplicated");
     (is_doubled && !faults.is_empty() && faults.iter().all(breaks_connections))

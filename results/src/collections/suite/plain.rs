@@ -42,9 +42,21 @@ impl CampaignResults {
         for (label, names) in self.changes(&views) {
             notes.push(format!("{label}: {}", listed(&names, |name| (*name).to_owned())));
         }
+        // One missing prerequisite often explains many cases.
+        let mut shared: Vec<(String, Vec<&str>)> = Vec::new();
+        let mut positions = std::collections::HashMap::new();
         for view in cases {
-            notes.extend(view.notes().iter().map(|note| format!("{}: {note}", view.case.name)));
+            for note in view.notes() {
+                let at = *positions.entry(note.clone()).or_insert(shared.len());
+                shared.extend((at == shared.len()).then(|| (note, Vec::new())));
+                shared[at].1.push(&view.case.name);
+            }
         }
+        notes.extend(
+            shared
+                .iter()
+                .map(|(note, names)| format!("{}: {note}", listed(names, |name| (*name).to_owned()))),
+        );
         notes.iter().take(MAX_NOTES).for_each(|note| text.add("- ", note));
         text.omitted(notes.len(), MAX_NOTES, "more note");
         text.gap();

@@ -18,6 +18,7 @@ use crate::adapter::{About, Adapter, Capabilities, UserPrograms};
 use crate::client_program::ExternalClient;
 use crate::file::validate::placeholder_cluster;
 use crate::types::fault_command::CommandContext;
+use crate::types::unsandboxed::Needs;
 use crate::types::{
     Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions,
 };
@@ -169,6 +170,16 @@ impl Adapter for ServiceTarget {
             part.adapter.validate(&self.options_of(part, options)?)?;
         }
         Ok(())
+    }
+
+    fn without_sandbox(&self, options: &TargetOptions) -> Needs {
+        let mut all = Needs::default();
+        for part in &self.parts {
+            let needs = part.adapter.without_sandbox(&self.options_of(part, options).unwrap_or_default());
+            all.ports.extend(needs.ports);
+            all.obstacle = all.obstacle.or(needs.obstacle).or_else(|| self.role_as_host(part));
+        }
+        Needs { consent: true, ..all }
     }
 
     fn capabilities(&self) -> Capabilities<'_> {

@@ -32,6 +32,26 @@ impl ServiceTarget {
         Ok(roles)
     }
 
+    /// Only in a sandbox are roles host names. Elsewhere such a name could lead to a real server.
+    pub(super) fn role_as_host(&self, user: &Part) -> Option<String> {
+        let Kind::Own(target) = &user.kind else { return None };
+        let is_host = |text: &str, name: &str| {
+            let mut places = text.match_indices(name).map(|(at, _)| (&text[..at], &text[at + name.len()..]));
+            places.any(|(before, after)| {
+                let is_word = !before.ends_with(|c: char| c.is_alphanumeric() || "._-".contains(c));
+                let has_port = after.strip_prefix(':').is_some_and(|it| it.starts_with(char::is_numeric));
+                let is_in_url = before.ends_with("://") || before.ends_with('@');
+                is_word && has_port || is_in_url && (after.is_empty() || after.starts_with('/'))
+            })
+        };
+        target.definition.node.templates().find_map(|text| {
+            let name = &self.roles.iter().find(|role| is_host(&text.text, &role.name))?.name;
+            let reason =
+                format!("`{name}` would be a host of the real network; write {{{{ roles.{name}.host }}}}");
+            Some(text.location.error(reason).to_string())
+        })
+    }
+
     /// A role without a port, or one whose target takes no client programs, has no addresses.
     pub(super) fn access_to(
         &self,

@@ -20,7 +20,7 @@ use super::queue::{Front, Hold, Queue, Until};
 use super::rule::{Action, ActiveRule, Direction, Link, Message};
 use crate::io::transport::{Transport, Unread};
 
-pub(super) const MAX_MESSAGE: usize = 16 << 10;
+const MAX_MESSAGE: usize = 16 << 10;
 /// The time between a late request and the end of its connection. etcd cancels the requests of a closed
 /// connection.
 const LINGER: Duration = Duration::from_millis(100);
@@ -80,6 +80,10 @@ impl Connection {
             writer: Waker::noop().clone(),
             deliverer: Waker::noop().clone(),
         }
+    }
+
+    pub(super) fn open_link(&self) -> Option<Link> {
+        matches!(self.server, ServerEnd::Open(_)).then_some(self.link)
     }
 
     pub(super) fn add_rule(&mut self, active: &Arc<ActiveRule>) {
@@ -175,18 +179,23 @@ impl Connection {
             }
         }
         holds.iter().for_each(|hold| hold.rule.count(link, if is_cut { blocked } else { delayed }));
-        self.queue(direction).push(bytes, holds);
-        self.show_to_tap(direction, bytes);
+        let verdict = self.show_to_tap(direction, bytes);
+        self.enqueue(direction, bytes, holds, verdict);
     }
 
     fn queue(&mut self, direction: Direction) -> &mut Queue {
         if direction == Direction::Request { &mut self.requests } else { &mut self.replies }
     }
 
-    /// Holds the call that a trap wants among the bytes which were just queued.
-    fn show_to_tap(&mut self, direction: Direction, bytes: &[u8]) {
+    fn show_to_tap(&mut self, direction: Direction, bytes: &[u8]) -> Verdict {
         let side = if direction == Direction::Request { Side::Caller } else { Side::Callee };
-        if let Some(Verdict::Hold { from, gate }) = self.tap.as_mut().map(|tap| tap.inspect(side, bytes)) {
+        self.tap.as_mut().filter(|_| !bytes.is_empty()).map_or(Verdict::Pass, |tap| tap.inspect(side, bytes))
+    }
+
+    /// Queues the bytes, and holds the call that a trap wants among them.
+    fn enqueue(&mut self, direction: Direction, bytes: &[u8], holds: Vec<Hold>, verdict: Verdict) {
+        self.queue(direction).push(bytes, holds);
+        if let Verdict::Hold { from, gate } = verdict {
             self.release_call();
             self.queue(direction).hold_call(bytes.len() - from);
             self.gate = Some(gate);
@@ -238,10 +247,16 @@ impl Connection {
         self.poll_gate(cx);
         if let ServerEnd::Open(socket) = &mut self.server
             && self.rules.is_empty()
-            && self.tap.is_none()
+            && self.gate.is_none()
             && self.replies.is_empty()
         {
-            return Pin::new(socket).poll_read(cx, buf);
+            let start = buf.filled().len();
+            ready!(Pin::new(socket).poll_read(cx, buf))?;
+            match self.show_to_tap(Direction::Reply, &buf.filled()[start..]) {
+                Verdict::Pass => return Poll::Ready(Ok(())),
+                hold => self.enqueue(Direction::Reply, &buf.filled()[start..], Vec::new(), hold),
+            }
+            buf.set_filled(start);
         }
         self.receive(cx);
         loop {
@@ -276,6 +291,12 @@ impl Connection {
             }
             ServerEnd::Reset => return Poll::Ready(Err(reset_error())),
             _ if message.is_empty() => {}
+            ServerEnd::Open(_)
+                if self.rules.is_empty() && self.gate.is_none() && self.requests.is_empty() =>
+            {
+                self.write_watched(cx, bytes);
+                return Poll::Ready(Ok(bytes.len()));
+            }
             ServerEnd::Open(_) if self.requests.is_full() => return Poll::Pending,
             ServerEnd::Open(_) => {
                 self.submit(Direction::Request, message);
@@ -286,6 +307,20 @@ impl Connection {
             ServerEnd::Closed(_) => {}
         }
         Poll::Ready(Ok(message.len()))
+    }
+
+    /// The tap must see each byte once, and before the server does. So what the socket does not take is queued.
+    fn write_watched(&mut self, cx: &mut Context<'_>, mut bytes: &[u8]) {
+        let verdict = self.show_to_tap(Direction::Request, bytes);
+        if let (Verdict::Pass, ServerEnd::Open(socket)) = (&verdict, &mut self.server)
+            && let Poll::Ready(Ok(written)) = Pin::new(socket).poll_write(cx, bytes)
+        {
+            bytes = &bytes[written..];
+        }
+        if !bytes.is_empty() {
+            self.enqueue(Direction::Request, bytes, Vec::new(), verdict);
+            self.deliverer.wake_by_ref();
+        }
     }
 
     /// Delivers the queued requests and then the end of the stream. Finishes when the socket is closed.

@@ -3,16 +3,19 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
+use socket2::Socket;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
 use super::announced::Rewriter;
-use super::connection::MAX_MESSAGE;
-use super::{Caller, HOST, Proxy, lock};
+use super::door::Door;
+use super::port::{self, Filler, Port};
+use super::{Caller, HOST, Link, Proxy, lock};
 use crate::io::route;
 use crate::io::transport::Transport;
 use crate::types::Announcements;
@@ -22,9 +25,9 @@ const MAX_LISTENERS: usize = 10_000;
 const MAX_OUTSIDE_PORTS: usize = 128;
 /// Less than the time after which TCP repeats a lost handshake.
 const HANDSHAKE_LIMIT: Duration = Duration::from_millis(500);
-const BACKLOG: u32 = 1024;
-/// The pause after a failed `accept`, which usually means that the process is out of files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// A buffer starts small, since most connections carry short messages, and grows whenever a read fills it.
+const MIN_BUFFER: usize = 16 << 10;
+const MAX_BUFFER: usize = 256 << 10;
 
 /// A proxy without faults. It serves those who open their own sockets, and so cannot use a router.
 static FOR_ROUTER: LazyLock<Caller> = LazyLock::new(|| Caller {
@@ -44,7 +47,8 @@ pub(super) struct Listeners {
 pub struct OutsideClient {
     number: u32,
     /// A socket stays in the network namespace in which it was created, also if it is bound later.
-    sockets: Mutex<Vec<TcpSocket>>,
+    sockets: Mutex<Vec<Socket>>,
+    filler: Arc<Filler>,
 }
 
 impl OutsideClient {
@@ -53,15 +57,14 @@ impl OutsideClient {
     /// # Errors
     /// Fails if the process is out of files.
     pub fn new(number: u32) -> io::Result<Self> {
-        let sockets = (0..MAX_OUTSIDE_PORTS).map(|_| TcpSocket::new_v4()).collect::<io::Result<_>>()?;
-        Ok(OutsideClient { number, sockets: Mutex::new(sockets) })
+        let sockets = (0..MAX_OUTSIDE_PORTS).map(|_| port::socket()).collect::<io::Result<_>>()?;
+        Ok(OutsideClient { number, sockets: Mutex::new(sockets), filler: Arc::new(Filler::new()?) })
     }
 
-    fn listen(&self) -> io::Result<TcpListener> {
+    fn listen(&self, number: u16) -> io::Result<Port> {
         let used_up = || io::Error::other(format!("the limit is {MAX_OUTSIDE_PORTS} addresses"));
         let socket = lock(&self.sockets).pop().ok_or_else(used_up)?;
-        socket.bind((std::net::Ipv4Addr::LOCALHOST, 0).into())?;
-        socket.listen(BACKLOG)
+        Port::open(socket, Ipv4Addr::LOCALHOST, number, Some(Arc::clone(&self.filler)))
     }
 }
 
@@ -93,7 +96,16 @@ pub async fn expose(address: &str, announcements: Announcements) -> Result<Strin
     }
 }
 
+/// Makes `number` the port that [`expose`] returns for this address.
+pub(crate) fn expose_at(number: u16, address: &str, announcements: Announcements) -> io::Result<()> {
+    listen_at(number, &Caller::current().ok_or(io::ErrorKind::Unsupported)?, address, announcements).map(drop)
+}
+
 fn listen(caller: &Caller, address: &str, announcements: Announcements) -> io::Result<u16> {
+    listen_at(0, caller, address, announcements)
+}
+
+fn listen_at(number: u16, caller: &Caller, address: &str, announcements: Announcements) -> io::Result<u16> {
     let listeners = caller.proxy.listeners.as_ref().ok_or(io::ErrorKind::Unsupported)?;
     let address = (listeners.resolve)(address);
     let key = (caller.client, address.clone());
@@ -104,60 +116,66 @@ fn listen(caller: &Caller, address: &str, announcements: Announcements) -> io::R
     if ports.len() >= MAX_LISTENERS {
         return Err(io::Error::other(format!("the limit is {MAX_LISTENERS} ports")));
     }
-    let listener = match listeners.outside.as_ref().filter(|outside| outside.number == caller.client) {
-        Some(outside) => outside.listen()?,
-        None => {
-            let listener = std::net::TcpListener::bind((HOST, 0))?;
-            listener.set_nonblocking(true)?;
-            TcpListener::from_std(listener)?
-        }
+    let port = match listeners.outside.as_ref().filter(|outside| outside.number == caller.client) {
+        Some(outside) => outside.listen(number)?,
+        None => Port::open(port::socket()?, Ipv4Addr::LOCALHOST, number, None)?,
     };
-    let port = listener.local_addr()?.port();
-    let route = Route { caller: caller.clone(), address, announcements };
-    let task = tokio::spawn(route.serve(listener));
+    let link = Link { client: caller.client, server: caller.proxy.server_at(&address) };
+    let door = caller.proxy.add_door(port, address, Some(link));
+    let port = door.number;
+    let task = tokio::spawn(Route { caller: caller.clone(), door, announcements }.serve());
     ports.insert(key, Listening { port, task });
     Ok(port)
 }
 
-/// Where the connections of one listener lead.
+fn recycle(buffer: &mut Vec<u8>) {
+    let was_full = buffer.len() == buffer.capacity();
+    buffer.clear();
+    if was_full {
+        buffer.reserve_exact(MAX_BUFFER.min(2 * buffer.capacity()));
+    }
+}
+
+/// Where the connections of one caller lead.
 #[derive(Clone)]
-struct Route {
-    caller: Caller,
-    address: String,
-    announcements: Announcements,
+pub(super) struct Route {
+    pub(super) caller: Caller,
+    pub(super) door: Arc<Door>,
+    pub(super) announcements: Announcements,
 }
 
 impl Route {
-    async fn serve(self, listener: TcpListener) {
+    async fn serve(self) {
         loop {
-            let Ok((mut program, _)) = listener.accept().await else {
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
-            };
-            let route = self.clone();
-            tokio::spawn(async move {
-                if route.relay(&mut program).await.is_err() {
-                    program.reset_on_close();
-                }
-            });
+            let (program, _) = self.door.accept().await;
+            tokio::spawn(self.clone().carry(program));
+        }
+    }
+
+    pub(super) async fn carry(self, mut program: TcpStream) {
+        if let Err(error) = self.relay(&mut program).await {
+            program.reset_on_close();
+            if self.caller.proxy.may_probe_after(&error) {
+                tokio::spawn(self.door.follow());
+            }
         }
     }
 
     async fn relay(&self, program: &mut TcpStream) -> io::Result<()> {
         program.set_nodelay(true)?;
         let (mut from_program, mut to_program) = program.split();
-        let mut request = Vec::with_capacity(MAX_MESSAGE);
-        let mut connecting = std::pin::pin!(self.caller.proxy.connect(self.caller.client, &self.address));
+        let mut request = Vec::with_capacity(MIN_BUFFER);
+        let mut connecting = std::pin::pin!(self.caller.proxy.connect(self.caller.client, &self.door.behind));
         let server = loop {
             tokio::select! {
                 server = &mut connecting => break server?,
-                read = from_program.read_buf(&mut request), if request.len() < MAX_MESSAGE => {
+                read = from_program.read_buf(&mut request), if request.len() < MIN_BUFFER => {
                     if read? > 0 {
                         continue;
                     }
                     // Without the proxy, a program that gives up on a blocked link would have sent nothing. One
                     // that only closes early must not lose its request.
-                    if request.is_empty() || self.caller.proxy.is_cut_off(self.caller.client, &self.address) {
+                    if request.is_empty() || self.caller.proxy.is_cut_off(self.caller.client, &self.door.behind) {
                         return Ok(());
                     }
                     break tokio::time::timeout(HANDSHAKE_LIMIT, &mut connecting).await??;
@@ -165,20 +183,20 @@ impl Route {
             }
         };
         let (mut from_server, mut to_server) = tokio::io::split(server);
-        let rewriter =
-            (self.announcements == Announcements::Redis).then(|| Mutex::new(Rewriter::new(&self.address)));
+        let rewriter = (self.announcements == Announcements::Redis)
+            .then(|| Mutex::new(Rewriter::new(&self.door.behind)));
         let requests = async {
             while !request.is_empty() || from_program.read_buf(&mut request).await? > 0 {
                 if let Some(rewriter) = &rewriter {
                     lock(rewriter).note_requests(&request)?;
                 }
                 to_server.write_all(&request).await?;
-                request.clear();
+                recycle(&mut request);
             }
             to_server.shutdown().await
         };
         let replies = async {
-            let mut reply = Vec::with_capacity(MAX_MESSAGE);
+            let mut reply = Vec::with_capacity(MIN_BUFFER);
             let ended = loop {
                 let read = from_server.read_buf(&mut reply).await;
                 if !matches!(read, Ok(1..)) {
@@ -189,7 +207,7 @@ impl Route {
                     lock(rewriter).rewrite_replies(&mut reply, &port_for)?;
                 }
                 to_program.write_all(&reply).await?;
-                reply.clear();
+                recycle(&mut reply);
             };
             // Without the proxy, a library would have this part, and might keep it for its next connection.
             let part = rewriter.as_ref().map(|rewriter| lock(rewriter).incomplete_reply());
@@ -205,6 +223,8 @@ impl Route {
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpListener;
+
     use super::*;
 
     #[tokio::test]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::lock;
 
@@ -39,6 +39,16 @@ pub struct Message {
     pub length: usize,
     /// The number of other messages that the rule is delaying.
     pub others_delayed: usize,
+}
+
+impl Message {
+    /// Returns how long it waits on a link of this rate that is busy until `free`, and moves that time.
+    #[doc(hidden)]
+    pub fn wait_at_rate(self, kbit: u32, free: &mut Instant) -> Duration {
+        let now = Instant::now();
+        *free = now.max(*free) + Duration::from_millis(8 * self.length as u64) / kbit.max(1);
+        *free - now
+    }
 }
 
 /// What happens to a message or a connection.

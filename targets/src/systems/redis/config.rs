@@ -8,7 +8,8 @@ use serving::server::parse_duration;
 
 use super::{PORT, SENTINEL_PORT, login};
 use crate::clients::redis::usage::Usage;
-use crate::types::{ChangedSetting, NodeAddress, NodeFile, OptionError, TargetOptions};
+use crate::types::unsandboxed::announced;
+use crate::types::{ChangedSetting, NodeAddress, NodeFile, OptionError, TargetOptions, free_settings};
 
 /// The name by which sentinels know the primary.
 pub(super) const PRIMARY: &str = "main";
@@ -72,6 +73,8 @@ pub(super) struct Settings {
     persistence: Persistence,
     min_replicas: u32,
     down_after: Duration,
+    /// The user's own lines of the configuration.
+    free: Vec<String>,
 }
 
 impl Settings {
@@ -138,7 +141,9 @@ impl Settings {
             .acknowledgements
             .check_replicas("a primary", replicas, replicas)
             .map_err(|reason| OptionError { reason })?;
-        Ok(Settings { topology, reads, usage, persistence, min_replicas, down_after })
+        let free =
+            free_settings::read(options)?.into_iter().map(|(name, value)| directive(name, value)).collect();
+        Ok(Settings { topology, reads, usage, persistence, min_replicas, down_after, free })
     }
 }
 
@@ -155,7 +160,7 @@ pub(super) fn files(
     if settings.topology == Topology::Sentinel {
         let mut lines = sentinel(settings, node, first, cluster.len());
         // Discovery takes up to 10 s. Behind NAT it is needed, because replicas announce other addresses.
-        if cluster.iter().any(|listed| listed.peer == node.peer) {
+        if cluster.iter().any(|listed| listed.peer == announced(node.peer)) {
             let replicas = cluster.iter().skip(1);
             lines.extend(
                 replicas.map(|replica| format!("sentinel known-replica {PRIMARY} {} {PORT}", replica.peer)),
@@ -177,7 +182,7 @@ pub(super) fn changed(settings: &Settings, nodes: usize) -> Vec<ChangedSetting> 
     }
     let text = lines.join("\n").replace("sentinel ", "").replace(&format!(" {PRIMARY} "), " ");
     let change = |(name, default): (&str, &str)| {
-        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
+        let value = text.lines().rev().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
         ChangedSetting::new(name, value, default)
     };
     DEFAULTS.into_iter().filter_map(change).collect()
@@ -207,7 +212,8 @@ pub(super) fn changeable(settings: &Settings) -> Vec<(&'static str, String)> {
 }
 
 fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &Path) -> Vec<String> {
-    let (peer, ms) = (node.peer, settings.down_after.as_millis());
+    let peer = announced(node.peer);
+    let ms = settings.down_after.as_millis();
     let mut lines = vec![
         listen(settings.topology, node),
         format!("port {PORT}"),
@@ -219,9 +225,7 @@ fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &P
         "repl-ping-replica-period 1".to_owned(),
         "min-replicas-max-lag 2".to_owned(),
     ];
-    let line =
-        |(name, value): (&str, String)| format!("{name} {}", if value.is_empty() { "\"\"" } else { &value });
-    lines.extend(changeable(settings).into_iter().map(line));
+    lines.extend(changeable(settings).into_iter().map(|(name, value)| directive(name, &value)));
     match settings.topology {
         Topology::Replicas | Topology::Sentinel if node.name != first.name => {
             lines.push(format!("replicaof {} {PORT}", first.peer));
@@ -234,7 +238,12 @@ fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &P
         ]),
         _ => {}
     }
+    lines.extend(settings.free.iter().cloned());
     lines
+}
+
+fn directive(name: &str, value: &str) -> String {
+    format!("{name} {}", if value.is_empty() { "\"\"" } else { value })
 }
 
 fn sentinel(settings: &Settings, node: &NodeAddress, first: &NodeAddress, nodes: usize) -> Vec<String> {
@@ -242,7 +251,7 @@ fn sentinel(settings: &Settings, node: &NodeAddress, first: &NodeAddress, nodes:
     vec![
         listen(settings.topology, node),
         format!("port {SENTINEL_PORT}"),
-        format!("sentinel announce-ip {}", node.peer),
+        format!("sentinel announce-ip {}", announced(node.peer)),
         format!("sentinel monitor {PRIMARY} {} {PORT} {}", first.peer, nodes / 2 + 1),
         format!("sentinel down-after-milliseconds {PRIMARY} {ms}"),
         format!("sentinel failover-timeout {PRIMARY} {}", 3 * ms),

@@ -1,24 +1,14 @@
-//! The password of the Redis servers and sentinels that Stormglass starts on hosts and in containers.
+//! The password of the Redis servers and sentinels that Stormglass starts outside a sandbox.
 //!
-//! Other machines can reach those servers. Local nodes are inside the sandbox and need no password.
-
-use std::fs::File;
-use std::io::{self, Read};
-use std::sync::LazyLock;
+//! Other users or machines can reach those servers.
 
 use crate::clients::redis::Redis;
+use crate::types::unsandboxed::{self, PASSWORD};
 use crate::types::{Access, FileContent, Kind, NodeAddress, NodeFile, OptionError, PRIVATE_DIR};
-
-/// One process performs one run. The seed is published with the results, so it cannot be the source.
-static PASSWORD: LazyLock<io::Result<String>> = LazyLock::new(|| {
-    let mut bytes = [0; 16];
-    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(format!("{:032x}", u128::from_ne_bytes(bytes)))
-});
 
 /// Only the local backend reads the logs of its nodes directly.
 fn is_sandboxed(node: &NodeAddress) -> bool {
-    node.log.is_some()
+    node.log.is_some() && unsandboxed::password().is_none()
 }
 
 /// Returns the password of the server and the sentinel on `node`, if they have one.

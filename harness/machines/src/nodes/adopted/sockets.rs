@@ -1,58 +1,33 @@
 //! Reads the TCP sockets of this network namespace from `/proc`.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
 
-use data_encoding::HEXUPPER;
 use targets::internal::attached::Activity;
 
-const ESTABLISHED: &str = "01";
-const LISTENING: &str = "0A";
-const INODE_COLUMN: usize = 9;
+use crate::nodes::socket_table::{self, ESTABLISHED, LISTENING, Socket};
+
 const MAX_PEERS: usize = 10_000;
 
 /// `own` has the inodes of the container's sockets, if they are known.
 pub(super) fn read(own: Option<&BTreeSet<u64>>) -> Activity {
-    let tables =
-        ["tcp", "tcp6"].map(|name| std::fs::read_to_string(format!("/proc/net/{name}")).unwrap_or_default());
-    parse(&tables.concat(), own)
+    activity(socket_table::from_proc("tcp"), own)
 }
 
-fn parse(table: &str, own: Option<&BTreeSet<u64>>) -> Activity {
+fn activity(sockets: Vec<Socket>, own: Option<&BTreeSet<u64>>) -> Activity {
     let mut listening = BTreeSet::new();
     let mut listening_here = BTreeSet::new();
     let mut peers = BTreeSet::new();
-    for line in table.lines() {
-        let fields = Vec::from_iter(line.split_whitespace());
-        match fields[..] {
-            [_, local, _, LISTENING, ..] => {
-                let port = address(local).filter(|local| !local.ip().is_loopback()).map(|local| local.port());
-                let inode = fields.get(INODE_COLUMN).and_then(|inode| inode.parse().ok());
-                let is_own = own.zip(inode).is_none_or(|(own, inode)| own.contains(&inode));
-                listening.extend(port);
-                listening_here.extend(port.filter(|_| is_own));
-            }
-            [_, _, other, ESTABLISHED, ..] => {
-                peers.extend(address(other).filter(|other| !other.ip().is_loopback()))
-            }
-            _ => {}
+    for Socket { local, remote, state, inode } in sockets {
+        if state == LISTENING && !local.ip().is_loopback() {
+            listening.insert(local.port());
+            listening_here.extend(own.is_none_or(|own| own.contains(&inode)).then_some(local.port()));
+        } else if state == ESTABLISHED && !remote.ip().is_loopback() {
+            peers.insert(remote);
         }
     }
     let peers = peers.into_iter().take(MAX_PEERS).collect();
     let listening_elsewhere = listening.difference(&listening_here).copied().collect();
     Activity { listening: Vec::from_iter(listening), listening_elsewhere, peers, ..Activity::default() }
-}
-
-/// The kernel prints each 32-bit word of an address in the machine's byte order.
-fn address(text: &str) -> Option<SocketAddr> {
-    let (host, port) = text.split_once(':')?;
-    let printed = HEXUPPER.decode(host.as_bytes()).ok()?;
-    let (words, _) = printed.as_chunks::<4>();
-    let bytes = Vec::from_iter(words.iter().flat_map(|word| u32::from_be_bytes(*word).to_ne_bytes()));
-    let ip = <[u8; 4]>::try_from(&bytes[..])
-        .map(IpAddr::from)
-        .or(<[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from));
-    Some(SocketAddr::new(ip.ok()?.to_canonical(), u16::from_str_radix(port, 16).ok()?))
 }
 
 #[cfg(test)]
@@ -69,7 +44,7 @@ mod tests {
             4: 0000000000000000FFFF0000020012AC:670B 0000000000000000FFFF0000030012AC:18EB 01\n\
             5: ZZ:1 1 01\n";
         let Activity { listening, listening_elsewhere, peers, .. } =
-            parse(table, Some(&BTreeSet::from([71])));
+            activity(socket_table::parse(table), Some(&BTreeSet::from([71])));
         assert_eq!(listening_elsewhere, [26379]);
         assert_eq!(listening, [6379, 26379]);
         assert_eq!(

@@ -97,7 +97,12 @@ impl Cluster {
     pub(super) async fn deploy_servers(&self, options: &DeployOptions) -> Result<(), ClusterError> {
         match self.target.capabilities().formation {
             Some(formation) => match formation.keep(&self.addresses, &self.options).map_err(apart)? {
-                Some(keep) if !options.fresh && !self.is_part => {
+                // Without a sandbox, no later run has the same addresses.
+                Some(keep)
+                    if !options.fresh
+                        && !self.is_part
+                        && targets::internal::unsandboxed::password().is_none() =>
+                {
                     self.deploy_kept(formation, &keep, options).await
                 }
                 _ => self.create(formation, options).await,

@@ -8,7 +8,7 @@ use serde_json::json;
 use targets::target::Launch;
 
 use super::supervised::{Outcome, Pause, Supervised};
-use super::{LocalNode, State};
+use super::{LocalNode, State, roster};
 use crate::nodes::clocks::ServerClock;
 use crate::nodes::limits::OriginalLimits;
 use crate::nodes::node::{Answer, DATA};
@@ -50,7 +50,11 @@ impl LocalNode {
         state.disk.write_as_harness(write)?;
         state.given_files.extend(launch.spec.files.iter().map(|file| self.config.dir.join(&file.path)));
         state.is_initializing = is_init;
-        self.spawn(state, launch, User::of(launch, in_container))
+        let user = match User::of(launch, in_container) {
+            User::Mapped if self.roster.is_some() => User::Lowered,
+            user => user,
+        };
+        self.spawn(state, launch, user)
     }
 
     /// Completes or discards the work of the last `init` command, and returns whether one must run.
@@ -78,7 +82,7 @@ impl LocalNode {
         spec.env.splice(..0, targets::internal::assertion_variables(dir));
         // Otherwise the segfault of a worker can leave no trace in the log.
         spec.env.insert(0, ("PYTHONFAULTHANDLER".to_owned(), "1".to_owned()));
-        if user == User::Switched {
+        if matches!(user, User::Switched | User::Lowered) {
             // The process may open the log by name.
             std::fs::File::options().create(true).append(true).open(&log)?;
             user::hand_over(dir)?;
@@ -106,15 +110,22 @@ impl LocalNode {
             user,
             pipes: self.pipes.as_ref().map(|open| open()).transpose()?,
             disk: state.disk.mounted(),
+            dies_with_harness: self.pipes.is_some() || self.roster.is_some(),
         };
         // Such a program knows nothing of the data directory, so its relative paths must lead there.
         let dir = &if self.pipes.is_some() { self.data() } else { dir.clone() };
         let log_from = log.metadata().map_or(0, |log| log.len());
+        // A relay that gets the first connection waits for this lock.
+        let members = self.roster.as_ref().map(|roster| roster.members());
         let (process, clock) = match ServerProcess::spawn_with(&spec, options, dir, &log, on_crash) {
             Err(error @ ProcessError::Spawn { .. }) => return Ok(Answer::Cannot(error.to_string())),
             spawned => spawned?,
         };
         let (pid, handle) = (process.pid(), process.handle());
+        if let Some(mut members) = members {
+            members.started.push(handle.clone());
+            roster::report_start(pid);
+        }
         let started = Supervised {
             name: name.clone(),
             process,

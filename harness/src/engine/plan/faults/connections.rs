@@ -3,7 +3,8 @@
 use ::network::{Conditions, client_number};
 
 use super::{ClusterInfo, PlanError, unavailable_message};
-use crate::faults::kinds::network::{self, CLOSE, CUT, HALF_OPEN, LATE, RESET};
+use crate::faults::kinds::network::{self, CLOSE, CUT};
+use crate::faults::kinds::network_fault::{Carrier, NetworkFault};
 use crate::faults::place::Request;
 use crate::faults::spec::CUSTOM;
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Schedule};
@@ -47,7 +48,7 @@ pub(super) fn drawable(requests: &[Request], cluster: &ClusterInfo<'_>) -> Vec<R
             };
             let narrowed =
                 |name: &str| NodeFaultSpec { kind: Some(name.to_owned()), aim, ..on_nodes.clone() };
-            network::on_endpoints().filter(is_wanted).map(narrowed).map(FaultSpec::OnNodes).collect()
+            Carrier::Proxy.varieties().filter(is_wanted).map(narrowed).map(FaultSpec::OnNodes).collect()
         }
         _ => vec![spec.clone()],
     };
@@ -81,7 +82,8 @@ pub(super) fn validate(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> Result
     for step in schedule.steps.iter().filter(|step| step.fault.is_standard()) {
         let fault = &step.fault;
         let suits_agents = step.acts_on_one_call()
-            || step.resets_between_places() && cluster.backend().sees_calls_between_roles();
+            || step.network_fault().is_some_and(|fault| Carrier::Queue.refusal(fault).is_none())
+                && cluster.backend().sees_calls_between_roles();
         let needs_switch = step.is_between_places() && fault.acts_on_connections() && !suits_agents;
         let problem = match cluster.backend().has_proxy() {
             true if step.is_between_places() => Some(BETWEEN_SERVERS.to_owned()),
@@ -144,13 +146,16 @@ fn problem_on_endpoints(fault: &Fault, cluster: &ClusterInfo<'_>) -> Option<Stri
 
 fn problem_in_proxy(kind: &str, conditions: &Conditions) -> Option<String> {
     let (Conditions { delay, loss, reorder, rate_kbit, .. }, none) = (*conditions, Conditions::default());
-    let (used, names) = match kind {
-        CUT | RESET | CLOSE | HALF_OPEN => (Conditions { loss, ..none }, "`loss`"),
-        LATE if reorder == 0.0 => {
+    use NetworkFault::*;
+    let (used, names) = match NetworkFault::named(kind) {
+        Cut | Reset { .. } | Close | HalfOpen { .. } => (Conditions { loss, ..none }, "`loss`"),
+        Late { .. } if reorder == 0.0 => {
             return Some("it needs the share of late requests in `reorder`".to_owned());
         }
-        LATE => (Conditions { delay, reorder, ..none }, "`reorder` and `delay`"),
-        _ => (Conditions { delay, reorder, rate_kbit, ..none }, "`delay`, `reorder` and `rate-kbit`"),
+        Late { .. } => (Conditions { delay, reorder, ..none }, "`reorder` and `delay`"),
+        Slow(_) | Reorder(_) | Damage | Duplicate(_) | HoldLink | HoldMessages => {
+            (Conditions { delay, reorder, rate_kbit, ..none }, "`delay`, `reorder` and `rate-kbit`")
+        }
     };
     (used != *conditions).then(|| format!("on connections, its conditions can only be {names}"))
 }

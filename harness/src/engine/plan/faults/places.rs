@@ -6,7 +6,7 @@ use targets::internal::Role;
 use super::{ClusterInfo, PlanError};
 use crate::faults::entry::Entry;
 use crate::faults::kinds::client::CLIENTS;
-use crate::faults::kinds::network::on_endpoints;
+use crate::faults::kinds::network_fault::Carrier;
 use crate::faults::place::{Place, PlacedEntry, Request};
 use crate::faults::spec::{FaultError, NamedSpec, parse_selector};
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector};
@@ -25,6 +25,14 @@ impl<'a> Places<'a> {
         if let Some(Role { place, name, .. }) = roles.iter().find(|role| is_reserved(&role.name)) {
             return Err(PlanError::Bad(format!(
                 "{place}: `{name}` has another meaning in --faults; rename the role"
+            )));
+        }
+        if let Some(server) =
+            cluster.target.existing_servers().given().iter().find(|it| is_reserved(&it.name))
+        {
+            return Err(PlanError::Bad(format!(
+                "`{}` has another meaning in faults; rename the server",
+                server.name
             )));
         }
         let mut places = Places { cluster, roles, spared: Vec::new() };
@@ -170,8 +178,8 @@ impl<'a> Places<'a> {
                 return Ok(Request { place, ..FaultSpec::OnNodes(spec).into() });
             }
         }
-        if spec.kind.as_deref().is_some_and(|kind| !on_endpoints().any(|known| known == kind)) {
-            let known = Vec::from_iter(on_endpoints()).join(", ");
+        if spec.kind.as_deref().is_some_and(|kind| !Carrier::Proxy.varieties().any(|known| known == kind)) {
+            let known = Vec::from_iter(Carrier::Proxy.varieties()).join(", ");
             return refuse(entry, &format!("the connections of clients can get only: {known}"));
         }
         spec.files = Some(match clients.contains(&CLIENTS) {

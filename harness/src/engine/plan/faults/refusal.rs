@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{ClusterInfo, FaultPlan, unavailable_message, unavailable_reason};
+use crate::engine::backend::BackendKind;
 use crate::engine::doctor;
 use crate::faults::{FaultClass, simulated};
 
@@ -26,6 +27,18 @@ pub(in crate::engine::plan) fn reason(planned: &FaultPlan, cluster: &ClusterInfo
     let has_no_fault = named.all(|fault| is_simulated && simulated::refusal(fault).is_some())
         && kinds.iter().all(|(class, kind)| unavailable_reason(*class, Some(kind), cluster).is_some());
     has_no_fault.then(|| without_any_fault(&planned.impossible))
+}
+
+/// Returns the first fault of the schedule that local nodes have only in a sandbox, with the reason.
+pub(in crate::engine::plan) fn needs_sandbox(planned: &FaultPlan) -> Option<String> {
+    let mut on_nodes =
+        planned.schedule.faults().filter(|fault| fault.is_standard() && !fault.acts_on_connections());
+    on_nodes.find_map(|fault| {
+        let lack = |backend| doctor::lack_of_backend(fault.class(), Some(&fault.kind()), backend);
+        let why = lack(BackendKind::Loopback).filter(|_| lack(BackendKind::Local).is_none())?;
+        let name = if fault.class() == FaultClass::Disk { fault.class().to_string() } else { fault.label() };
+        Some(unavailable_message(&name, &why))
+    })
 }
 
 /// Formats the reason for a run all of whose faults are unavailable. Such a run cannot be `valid`.

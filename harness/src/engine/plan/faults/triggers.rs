@@ -80,7 +80,7 @@ pub(super) fn validate_links(schedule: &Schedule, cluster: &ClusterInfo<'_>) -> 
     };
     let why = if !cluster.backend().sees_traffic() {
         Some(
-            "Stormglass sees the traffic between nodes only with `--backend local` or `simulated`".to_owned(),
+            "Stormglass sees the traffic between nodes only with `--backend local` in a sandbox, or `simulated`".to_owned(),
         )
     } else if cluster.nodes.len() < 2 || cluster.target.about().has_independent_servers {
         Some("no server of this cluster talks to another; use another trigger, such as `log:TEXT`".to_owned())

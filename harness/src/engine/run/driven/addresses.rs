@@ -9,6 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Refusal, Session, refuse};
 use crate::engine::lookup::PlanError;
+use crate::engine::run::failure::ExecuteError;
 
 const PRIMARY: &str = "primary";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -39,6 +40,14 @@ impl Session<'_> {
         Ok(answer)
     }
 
+    /// An application may know a fixed port without asking, so those of running servers are open from the start.
+    pub(in crate::engine::run) async fn open_given(&self) -> Result<(), ExecuteError> {
+        for server in self.plan.target.existing_servers().given() {
+            self.address(&server.name).await.map_err(|refusal| ExecuteError::Unsupported(refusal.0))?;
+        }
+        Ok(())
+    }
+
     /// Returns whether the port accepts a connection within the recovery limit.
     pub(super) async fn opens(&self, entrance: &Entrance) -> bool {
         let opening = async {
@@ -59,6 +68,9 @@ impl Session<'_> {
         }
         match place {
             "" if roles.len() > 1 => refuse(format!("name the role or service: {}", role_names.join(", "))),
+            "" if self.plan.target.existing_servers().given().len() > 1 => {
+                refuse(format!("name the server: {}", nodes.join(", ")))
+            }
             "" => Ok(nodes[0].clone()),
             PRIMARY => self.primary().await,
             _ => {

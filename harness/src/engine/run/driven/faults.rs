@@ -202,6 +202,7 @@ impl Session<'_> {
                 return Some(format!("{node} accepts no connection on port {port}"));
             }
         }
+        self.proxy?.probe(&[]).await;
         None
     }
 }

@@ -41,6 +41,7 @@ impl Phases<'_> {
     pub(super) async fn serve_only_tests(&self, fault_runtime: &Handle) -> Result<(), ExecuteError> {
         let settled = Settled::from_healthy(self.cluster).await;
         let Some(session) = self.session(&settled, fault_runtime) else { return Ok(()) };
+        session.open_given().await?;
         crate::engine::run::inventory::record(self.plan, self.cluster, self.recorder).await;
         self.phase(phase::LOAD);
         session.serve(self.interrupt).await;

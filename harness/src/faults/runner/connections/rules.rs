@@ -13,7 +13,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use targets::proxy::{Action, Direction, Link, Message, Rule};
 
-use crate::faults::kinds::network::{CUT, HALF_OPEN, LATE, RESET};
+use crate::faults::kinds::network_fault::NetworkFault as Network;
 use crate::faults::schedule::Step;
 
 /// How long `reorder` holds a message, so that those of other connections overtake it.
@@ -56,14 +56,14 @@ impl Rule for Cut {
 
 /// A `network` fault.
 pub(super) struct Degradation {
-    variety: String,
-    conditions: Conditions,
+    fault: Network,
     /// The selected servers. An empty set stands for all, as it does for `clients`.
     servers: BTreeSet<usize>,
     clients: BTreeSet<u32>,
     /// Whether it is only for the connections between nodes.
     spares_clients: bool,
-    late_share: Option<f64>,
+    /// Takes the place of the three above in the relays between nodes.
+    between_nodes: Option<BTreeSet<(usize, usize)>>,
     state: Mutex<State>,
 }
 
@@ -98,27 +98,42 @@ impl Degradation {
             busy_until: BTreeMap::new(),
         };
         Degradation {
-            variety: step.fault.kind(),
-            conditions,
+            fault: Network::of(&step.fault.kind(), &conditions, step.share),
             servers,
             clients,
             spares_clients: step.is_between_places(),
-            late_share: step.share,
+            between_nodes: None,
             state: Mutex::new(state),
         }
     }
 
+    /// Makes it a fault for these links of the relays.
+    pub(super) fn in_relays(self, links: BTreeSet<(usize, usize)>) -> Self {
+        Degradation { between_nodes: Some(links), ..self }
+    }
+
     /// Returns the same fault for these links of the switch. One that names clients affects only those.
     pub(super) fn in_switch(&self, links: BTreeSet<(usize, usize)>, seed: u64) -> Option<ConnectionFault> {
-        let delay = self.conditions.delay.map(|delay| Duration::from_micros(delay.mean_us));
-        let (effect, share) = match self.variety.as_str() {
-            _ if links.is_empty() || !self.clients.is_empty() => return None,
-            CUT => (ConnectionEffect::Cut, 1.0),
-            RESET => (ConnectionEffect::Reset, self.loss()),
-            HALF_OPEN => (ConnectionEffect::HalfOpen, self.loss()),
-            LATE if let Some(share) = self.late_share => (ConnectionEffect::ManyLate(delay), share),
-            LATE => (ConnectionEffect::Late(delay), self.conditions.reorder),
-            _ => return None,
+        if links.is_empty() || !self.clients.is_empty() {
+            return None;
+        }
+        let (effect, share) = match self.fault {
+            Network::Cut => (ConnectionEffect::Cut, 1.0),
+            Network::Reset { share } => (ConnectionEffect::Reset, share),
+            Network::HalfOpen { share } => (ConnectionEffect::HalfOpen, share),
+            Network::Late { share, delay, is_one_at_a_time } => {
+                let effect =
+                    if is_one_at_a_time { ConnectionEffect::Late } else { ConnectionEffect::ManyLate };
+                (effect(delay.map(|delay| Duration::from_micros(delay.mean_us))), share)
+            }
+            // It has these as conditions of a link, or at a call.
+            Network::Slow(_)
+            | Network::Reorder(_)
+            | Network::Damage
+            | Network::Duplicate(_)
+            | Network::HoldLink
+            | Network::HoldMessages
+            | Network::Close => return None,
         };
         Some(ConnectionFault { effect, share, links, seed })
     }
@@ -126,70 +141,68 @@ impl Degradation {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    fn loss(&self) -> f64 {
-        self.conditions.loss.map_or(0.0, |loss| loss.share)
+fn slow_down(conditions: Conditions, message: Message, state: &mut State) -> Action {
+    let Conditions { delay, reorder, rate_kbit, .. } = conditions;
+    let mut total = delay.map_or(Duration::ZERO, |delay| delay.draw(&mut state.rng));
+    if state.picks(reorder) {
+        total += state.duration(REORDER_MS);
     }
-
-    /// Without a share, holds one request at a time. Otherwise every client would soon wait, and none would overtake.
-    fn make_late(&self, message: Message, state: &mut State) -> Action {
-        let has_room = message.others_delayed == 0 || self.late_share.is_some();
-        let is_candidate = message.direction == Direction::Request && has_room;
-        let share = self.late_share.unwrap_or(self.conditions.reorder);
-        match (is_candidate && state.picks(share), self.conditions.delay) {
-            (false, _) => Action::Pass,
-            (true, Some(delay)) => Action::Delay(delay.draw(&mut state.rng)),
-            (true, None) => Action::DelayPastClose(state.duration(PAST_CLOSE_MS)),
-        }
+    if let Some(kbit) = rate_kbit {
+        let free =
+            state.busy_until.entry((message.link.server, message.direction)).or_insert_with(Instant::now);
+        total += message.wait_at_rate(kbit, free);
     }
-
-    fn slow_down(&self, message: Message, state: &mut State) -> Action {
-        let Conditions { delay, reorder, rate_kbit, .. } = self.conditions;
-        let mut total = delay.map_or(Duration::ZERO, |delay| delay.draw(&mut state.rng));
-        if state.picks(reorder) {
-            total += state.duration(REORDER_MS);
-        }
-        if let Some(kbit) = rate_kbit {
-            let now = Instant::now();
-            let free = state.busy_until.entry((message.link.server, message.direction)).or_insert(now);
-            *free = now.max(*free) + Duration::from_millis(8 * message.length as u64) / kbit.max(1);
-            total += *free - now;
-        }
-        if total.is_zero() { Action::Pass } else { Action::Delay(total) }
-    }
+    if total.is_zero() { Action::Pass } else { Action::Delay(total) }
 }
 
 impl Rule for Degradation {
     fn applies_to(&self, link: Link) -> bool {
+        if let Some(links) = &self.between_nodes {
+            return link.server.is_some_and(|server| links.contains(&(link.client as usize, server)));
+        }
         !self.spares_clients
             && (self.servers.is_empty() || link.server.is_some_and(|server| self.servers.contains(&server)))
             && (self.clients.is_empty() || self.clients.contains(&link.client))
     }
 
     fn cuts(&self, _link: Link, _direction: Direction) -> bool {
-        self.variety == CUT
+        self.fault == Network::Cut
     }
 
     fn on_injection(&self) -> Action {
-        match self.variety.as_str() {
-            RESET => {
-                self.state().is_first = false;
-                Action::Reset
-            }
-            HALF_OPEN if self.state().picks(self.loss()) => Action::HalfOpen,
-            _ => Action::Pass,
+        if let Network::Reset { .. } = self.fault {
+            self.state().is_first = false;
+            return Action::Reset;
         }
+        let is_picked = matches!(self.fault, Network::HalfOpen { share } if self.state().picks(share));
+        if is_picked { Action::HalfOpen } else { Action::Pass }
     }
 
     fn on_message(&self, message: Message) -> Action {
         let state = &mut *self.state();
-        match self.variety.as_str() {
-            RESET if state.picks(self.loss()) => Action::Reset,
+        match self.fault {
+            Network::Slow(conditions) | Network::Reorder(conditions) => slow_down(conditions, message, state),
+            Network::Reset { share } if state.picks(share) => Action::Reset,
             // No connection was open at injection.
-            HALF_OPEN if state.is_first && state.picks(self.loss()) => Action::HalfOpen,
-            RESET | HALF_OPEN => Action::Pass,
-            LATE => self.make_late(message, state),
-            _ => self.slow_down(message, state),
+            Network::HalfOpen { share } if state.is_first && state.picks(share) => Action::HalfOpen,
+            Network::Reset { .. } | Network::HalfOpen { .. } => Action::Pass,
+            Network::Late { share, delay, is_one_at_a_time } => {
+                // If every client waited, none would overtake.
+                let has_room = message.others_delayed == 0 || !is_one_at_a_time;
+                match (message.direction == Direction::Request && has_room && state.picks(share), delay) {
+                    (false, _) => Action::Pass,
+                    (true, Some(delay)) => Action::Delay(delay.draw(&mut state.rng)),
+                    (true, None) => Action::DelayPastClose(state.duration(PAST_CLOSE_MS)),
+                }
+            }
+            // `mixed` on the links of a role also delays the test that calls it.
+            Network::Duplicate(conditions) => slow_down(conditions, message, state),
+            // `cuts` and held calls have the first two, and the plan refuses the others.
+            Network::Cut | Network::Close | Network::Damage | Network::HoldLink | Network::HoldMessages => {
+                Action::Pass
+            }
         }
     }
 }

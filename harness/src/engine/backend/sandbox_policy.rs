@@ -1,0 +1,46 @@
+//! Decides whether local nodes get a sandbox.
+
+use std::sync::LazyLock;
+
+use machines::sandbox::support;
+
+use crate::engine::lookup::PlanError;
+
+/// A variable, because the runs of suites, hunts and test libraries must all follow it.
+pub(crate) const VARIABLE: &str = "STORMGLASS_SANDBOX";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Policy {
+    /// Only built-in targets may do without one.
+    Usual,
+    Required,
+    Optional,
+    Off,
+}
+
+impl Policy {
+    pub(crate) fn read() -> Result<Self, PlanError> {
+        match std::env::var_os(VARIABLE).unwrap_or_default().to_string_lossy().trim() {
+            "" => Ok(Policy::Usual),
+            "required" => Ok(Policy::Required),
+            "optional" => Ok(Policy::Optional),
+            "off" => Ok(Policy::Off),
+            other => Err(PlanError::unknown(
+                "value of STORMGLASS_SANDBOX",
+                other,
+                &["required", "optional", "off"],
+            )),
+        }
+    }
+}
+
+pub(crate) fn uses_sandbox() -> bool {
+    // The plans in unit tests must not depend on the machine.
+    static ANSWER: LazyLock<bool> = LazyLock::new(|| match Policy::read() {
+        _ if cfg!(test) => true,
+        Ok(Policy::Usual | Policy::Optional) => support::works(),
+        Ok(Policy::Off) => false,
+        Ok(Policy::Required) | Err(_) => true,
+    });
+    *ANSWER
+}
