@@ -84,6 +84,7 @@ fn run_here(args: &SuiteArgs, planned: &Planned) -> ExitCode {
     signals::listen();
     let previous = args.previous.as_deref().and_then(read_previous);
     let jobs = args.jobs.unwrap_or(1);
+    crate::engine::backend::sandbox_policy::announce();
     let lacks = std::collections::BTreeSet::from_iter(
         planned.suite.cases.iter().filter_map(|case| case.missing.as_ref()),
     );

@@ -447,11 +447,15 @@ impl NodeHandle {
     }
 
     /// Returns the failure of the server, with the end of its log. `reason` completes "the server …".
-    async fn with_log(&self, reason: String) -> FailedStart {
+    async fn with_log(&self, mut reason: String) -> FailedStart {
         let log_tail = match self.node.perform(Task::LogTail).await {
             Ok(Answer::Done(Json::String(tail))) => tail,
             _ => "(the log is unreadable)".to_owned(),
         };
+        if targets::internal::unsandboxed::password().is_some() && log_tail.contains("already in use") {
+            reason
+                .push_str("; without a sandbox it must listen on {{ node.client_ip }}, not on all addresses");
+        }
         let address = self.address.client.to_string();
         let log = self.log.display();
         let error =

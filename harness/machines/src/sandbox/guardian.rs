@@ -12,7 +12,7 @@ use nix::fcntl::OFlag;
 use nix::sys::prctl::set_child_subreaper;
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, waitpid};
-use nix::unistd::{getpid, pipe2};
+use nix::unistd::{geteuid, getpid, pipe2, seteuid};
 
 use super::processes::{self, Init};
 use super::{SandboxError, ensure_single_thread};
@@ -93,12 +93,16 @@ impl Sweep {
     fn remove_shared_memory(&self, pids: &BTreeSet<i64>) {
         for row in std::fs::read_to_string("/proc/sysvipc/shm").unwrap_or_default().lines() {
             let fields: Vec<i64> = row.split_whitespace().map_while(|field| field.parse().ok()).collect();
-            let [_, id, _, _, creator, _, attached, _, _, _, _, _, _, created, ..] = fields[..] else {
+            let [_, id, _, _, creator, _, attached, owner, _, _, _, _, _, created, ..] = fields[..] else {
                 continue;
             };
             if attached == 0 && created >= self.began && pids.contains(&creator) {
+                // Root in a container can remove it only as the user that the server was given.
+                let own = geteuid();
+                let _ = seteuid((owner as u32).into());
                 // SAFETY: this command reads no buffer.
                 unsafe { libc::shmctl(id as i32, libc::IPC_RMID, std::ptr::null_mut()) };
+                let _ = seteuid(own);
             }
         }
     }

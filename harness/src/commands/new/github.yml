@@ -19,13 +19,17 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
-      # Also install or build your server and its driver here, because a run has no network.
+      # Also install or build your server and its driver here, because a sandbox has no network.
       - name: Install the client's language
         working-directory: @dir@
         run: |
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends @install@
       - uses: ./.github/actions/stormglass
+        env:
+          # Your programs run without a sandbox, and can reach the real network. Remove this for disk and packet
+          # faults; the action then allows namespaces with sudo.
+          STORMGLASS_SANDBOX: optional
         with:
           package: ${{ vars.STORMGLASS_URL }}
           sha256: ${{ vars.STORMGLASS_SHA256 }}

@@ -1,4 +1,4 @@
-# Runs the suite on a privileged runner, and in scheduled pipelines a hunt. Set the CI/CD variables STORMGLASS_URL and
+# Runs the suite, and in scheduled pipelines a hunt. Set the CI/CD variables STORMGLASS_URL and
 # STORMGLASS_SHA256 to the URL and the checksum of Stormglass's tarball.
 # docs/ci/pipelines.md of Stormglass describes shards and the other inputs.
 include:
@@ -26,7 +26,10 @@ include:
 stormglass-suite-shard: &shard
   variables:
     CLIENT_DIR: @dir@
-  # Also install or build your server and its driver here, because a run has no network.
+    # On a runner without privileges, this lets your programs run without a sandbox, where they can reach the real
+    # network. Disk and packet faults need a privileged runner.
+    STORMGLASS_SANDBOX: optional
+  # Also install or build your server and its driver here, because a sandbox has no network.
   before_script:
     - apt-get update
     - (cd "$CLIENT_DIR" && apt-get install -y --no-install-recommends @install@)

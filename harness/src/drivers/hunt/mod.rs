@@ -226,6 +226,9 @@ pub(crate) fn hunt(
         rough_time(times.budget.as_secs()),
         hunt.seed
     ));
+    if menu.plan().backend.kind().capabilities().has_local_processes() {
+        crate::engine::backend::sandbox_policy::announce();
+    }
     for (class, cause) in &hunt.unavailable {
         display.say(&format!("warning: without `{class}` faults, this hunt cannot pass: {cause}"));
     }

@@ -1,6 +1,6 @@
 //! Decides whether local nodes get a sandbox.
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use machines::sandbox::support;
 
@@ -8,6 +8,11 @@ use crate::engine::lookup::PlanError;
 
 /// A variable, because the runs of suites, hunts and test libraries must all follow it.
 pub(crate) const VARIABLE: &str = "STORMGLASS_SANDBOX";
+
+/// The line with which a run, a suite or a hunt says that it has none.
+pub(crate) const NOTICE: &str = "no sandbox: servers run on loopback, with no disk or packet faults";
+
+static USES_SANDBOX: OnceLock<bool> = OnceLock::new();
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Policy {
@@ -36,11 +41,17 @@ impl Policy {
 
 pub(crate) fn uses_sandbox() -> bool {
     // The plans in unit tests must not depend on the machine.
-    static ANSWER: LazyLock<bool> = LazyLock::new(|| match Policy::read() {
+    *USES_SANDBOX.get_or_init(|| match Policy::read() {
         _ if cfg!(test) => true,
         Ok(Policy::Usual | Policy::Optional) => support::works(),
         Ok(Policy::Off) => false,
         Ok(Policy::Required) | Err(_) => true,
-    });
-    *ANSWER
+    })
+}
+
+/// Prints the notice if any plan so far has local nodes without a sandbox.
+pub(crate) fn announce() {
+    if USES_SANDBOX.get() == Some(&false) {
+        machines::output::err(NOTICE);
+    }
 }

@@ -216,6 +216,9 @@ fn first_lack(
 
 /// Returns what this machine lacks for a class that the backend has, with the remedy.
 pub(crate) fn lack_of_machine(class: FaultClass, backend: BackendKind) -> Option<String> {
+    if backend == BackendKind::Loopback && class == FaultClass::Disk {
+        return Some("there is no sandbox; to fix: see `stormglass doctor`".to_owned());
+    }
     let needs = needs(backend, class).ok()?;
     let place = backend.capabilities().servers;
     // SSH hosts probe themselves. A missing sandbox or Docker fails the run with a separate error.

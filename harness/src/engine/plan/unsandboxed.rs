@@ -4,11 +4,8 @@ use machines::sandbox;
 
 use super::Plan;
 use crate::engine::backend::Backend;
-use crate::engine::backend::sandbox_policy::{Policy, VARIABLE};
+use crate::engine::backend::sandbox_policy::{NOTICE, Policy, VARIABLE};
 use crate::engine::lookup::PlanError;
-
-/// The line with which such a run begins.
-const NOTICE: &str = "no sandbox: servers run on loopback, with no disk or packet faults";
 
 impl Plan {
     /// `lacking` says which fault of the schedule needs a sandbox.

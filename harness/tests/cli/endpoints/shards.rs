@@ -113,7 +113,10 @@ fn a_user_whom_one_shard_refuses_is_bad_input() {
 #[test]
 fn a_shard_that_grants_no_lock_any_more_has_not_recovered() {
     let Some(nodes) = cluster(3) else { return };
-    let (run, _dir) = start(&nodes[0], &format!("-w lock {LOAD}"));
+    let (run, _dir) = start(
+        &nodes[0],
+        "-w lock -t 1s -r 100 -c 4 --min-operations 120 --recovery-limit 3s --opt ttl=200ms",
+    );
     assert_eq!(nodes[1].request("config set min-replicas-to-write 1"), "OK");
     let stdout = run.end_within(LIMIT).stdout;
     assert!(stdout.contains("broken: recovered"), "{stdout}");

@@ -39,6 +39,8 @@ pub(super) struct Rewriter {
     requests: Frames,
     replies: Frames,
     expected: VecDeque<Layout>,
+    /// The bytes that are still to come of a value without addresses. A large one need not be collected.
+    passing: usize,
     has_subscribed: bool,
     /// After `MONITOR` or `CLIENT REPLY`, commands and replies no longer correspond.
     is_unmatched: bool,
@@ -76,8 +78,10 @@ impl Rewriter {
 
     /// Replaces `bytes` with the replies that they complete.
     pub(super) fn rewrite_replies(&mut self, bytes: &mut Vec<u8>, port_for: PortFor<'_>) -> io::Result<()> {
-        self.replies.push(bytes);
-        bytes.clear();
+        let passed = self.passing.min(bytes.len());
+        self.passing -= passed;
+        self.replies.push(&bytes[passed..]);
+        bytes.truncate(passed);
         self.replies.drain(|frame| {
             let is_event =
                 |word| SUBSCRIPTIONS.contains(&word) || ["message", "pmessage", "smessage"].contains(&word);
@@ -89,7 +93,14 @@ impl Rewriter {
             editor.edit(layout)?;
             frame.write(editor.edits, bytes);
             Ok(())
-        })
+        })?;
+        if matches!(self.expected.front(), Some(Layout::Nowhere))
+            && let Some(missing) = self.replies.pass_string(bytes)
+        {
+            self.expected.pop_front();
+            self.passing = missing;
+        }
+        Ok(())
     }
 }
 

@@ -79,6 +79,15 @@ impl Frames {
         &self.bytes
     }
 
+    /// If the incomplete frame is one string, moves its beginning to `out`, and returns how many bytes are missing.
+    pub(super) fn pass_string(&mut self, out: &mut Vec<u8>) -> Option<usize> {
+        let header = self.bytes.strip_prefix(b"$")?.split_inclusive(|byte| *byte == b'\n').next()?;
+        let length: usize = str::from_utf8(header.strip_suffix(b"\r\n")?).ok()?.parse().ok()?;
+        let missing = length.checked_add(header.len() + "$\r\n".len())?.checked_sub(self.bytes.len())?;
+        out.append(&mut self.bytes);
+        Some(missing)
+    }
+
     /// Passes each complete frame to `handle` and removes it.
     pub(super) fn drain(&mut self, mut handle: impl FnMut(&Frame<'_>) -> io::Result<()>) -> io::Result<()> {
         let mut rest = self.bytes.as_slice();

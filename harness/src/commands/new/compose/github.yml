@@ -16,6 +16,9 @@ jobs:
   suite:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
+    env:
+      # Containers need no sandbox, so the action need not allow namespaces with sudo.
+      STORMGLASS_SANDBOX: optional
     steps:
       - uses: actions/checkout@v7
       # A run neither builds nor pulls.
