@@ -23,6 +23,8 @@ pub mod attached {
     pub use crate::adapter::attachment::{
         Activity, Attachment, DeploymentSecrets, Inside, Invocation, ServiceOutline, Starting, Unready,
     };
+    pub use crate::clients::product::data::{DataSign, data_signs};
+    pub use crate::clients::product::usual_client::{UsualClient, usual_client};
     pub use crate::clients::web::HttpRequest;
     pub use crate::file::ComposeFields;
     pub use crate::file::attached::SampleRequests;

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `types` | the plain values that adapters, clients and the harness exchange |
 //! | `io` | users' files, child processes, sockets, and the proxy that injects faults into connections |
-//! | [`clients`] | the built-in clients, one for each protocol |
+//! | [`clients`] | a folder for each product, with its built-in client and its descriptor |
 //! | `existing_servers` | finding the servers that `--endpoint` names, and the keys that a run writes to them |
 //! | [`adapter`] | what the author of a target implements: a small core, and optional capabilities |
 //! | `client_program` | client programs that users supply, and the helpers for writing them |

@@ -8,7 +8,7 @@
 //!   `docs/reference/workloads.md`, and a file in `examples/workloads/built-in/`. If its anomalies need certain
 //!   sizes, state them in `needs`.
 //! - **Workload with a new operation.** Also `workloads/src/{capability,action}.rs`, and the capability in the
-//!   `DRIVER` of each client that offers it, such as in `targets/src/clients/redis.rs`. Clients with transactions
+//!   `DRIVER` of each client that offers it, such as in `targets/src/clients/redis/mod.rs`. Clients with transactions
 //!   and the reference store perform any `Action` on registers; one on other data needs a case in each.
 //! - **Behavior of the reference store.** `workloads/src/reference/{behavior,store}.rs`, and a line in each section
 //!   of `harness/src/drivers/reference_table/table.txt`.

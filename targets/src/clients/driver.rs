@@ -2,9 +2,8 @@
 //!
 //! # How to add
 //!
-//! - **Protocol.** `targets/src/clients/{NAME,mod,definite}.rs`, and its URL in `targets/src/types/access.rs`. With
-//!   `begin` and `commit`, implement `Session` of `interactive.rs`, or for SQL only `Sql` of `sql.rs`.
-//!   `targets/src/file/attached/mod.rs` lists what containers need.
+//! - **Protocol.** `targets/src/clients/product/mod.rs` lists the steps. With `begin` and `commit`, implement
+//!   `Session` of `interactive.rs`, or for SQL only `Sql` of `sql.rs`.
 //! - **Drill.** `targets/src/clients/PROTOCOL/drills.rs`, or for a built-in server as in
 //!   `targets/src/systems/raft_kv/resize.rs` and `targets/src/systems/redis/reshard.rs`. With `during_isolation`,
 //!   the schedule begins it with each `partition:primaries`.

@@ -4,10 +4,7 @@ use checkers::Value;
 use workloads::internal::{ErrorCause, OpError, Outcome};
 
 use super::definite::ErrorClass::{self, Doubtful, NotHere, Refused};
-use super::definite::{ETCD, ErrorTable, POSTGRES, REDIS, script_error};
-
-/// The SQLSTATE of a serialization failure, and of a deadlock.
-pub(crate) const POSTGRES_CONTENTION: [&str; 2] = ["40001", "40P01"];
+use super::definite::ErrorTable;
 
 /// The error of a request to a server.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -63,25 +60,6 @@ impl ClientError {
         Self::refused(workloads::client::CAS_MISMATCH)
     }
 
-    /// Classifies a Redis error reply, including its leading error code.
-    pub(crate) fn redis(text: &str) -> Self {
-        let text = script_error(text).unwrap_or(text);
-        let code = text.split(' ').next().unwrap_or_default();
-        Self::classify(REDIS, text, text.to_owned()).with_code(code)
-    }
-
-    /// Classifies an etcd error by its message.
-    pub(crate) fn etcd(message: &str) -> Self {
-        Self::classify(ETCD, message, message.to_owned())
-    }
-
-    /// Classifies a PostgreSQL error by its SQLSTATE.
-    pub(crate) fn postgres(state: &str, message: &str) -> Self {
-        let is_contention = POSTGRES_CONTENTION.contains(&state);
-        let error = Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})"));
-        error.with_code(state).contention_if(is_contention)
-    }
-
     /// Classifies an error by its number. The entries of `table` end with a colon.
     pub(super) fn numbered(table: ErrorTable, code: i64, message: &str) -> Self {
         Self::classify(table, &format!("{code}:"), format!("{message} (error {code})")).with_code(code)
@@ -89,8 +67,8 @@ impl ClientError {
 
     /// Classifies `error` by the first matching prefix in `table`.
     pub(super) fn classify(table: ErrorTable, error: &str, reason: String) -> Self {
-        match table.iter().find(|(prefix, _)| error.starts_with(prefix)) {
-            Some((_, meaning)) => Self::new(*meaning, reason),
+        match table.class_of(error) {
+            Some(meaning) => Self::new(meaning, reason),
             None => Self::new(Doubtful, format!("unclassified: {reason}")),
         }
     }
@@ -110,18 +88,5 @@ impl ClientError {
         };
         let reason = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         Err(ClientError { meaning, reason, cause, code })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn postgres_names_contention_by_its_code_in_any_language() {
-        use ErrorCause::{Contention, Unserved};
-        for (state, expected) in [("40001", Contention), ("40P01", Contention), ("53300", Unserved)] {
-            assert_eq!(ClientError::postgres(state, "Konflikt").cause, expected, "{state}");
-        }
     }
 }

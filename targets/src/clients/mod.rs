@@ -9,12 +9,12 @@
 //! | `protocol`, `error` | the same traits for the built-in protocols, and their errors, which have a cause |
 //! | [`definite`] | which errors prove that a request had no effect |
 //! | [`backoff`] | the limit on requests to a server that refuses them |
-//! | `describe` | the product and version of a server |
 //! | `standing` | the first contact with a server that a platform has started |
+//! | `product` | what a product declares about its images, logins and URLs, and **how to add a database** |
 //! | `driver` | what a protocol declares about itself |
 //! | `lock_service`, `locks` | the trait that a lock implements, and the client for all locks |
 //! | [`store_client`] | a workload client on top of any protocol |
-//! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`], `consul`, `mongodb`, `mysql`, `nats`, `rabbitmq` | one protocol each |
+//! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`], `consul`, `mongodb`, `mysql`, `nats`, `rabbitmq` | one product each: its client, its errors and its descriptor |
 //! | `interactive`, `sql` | transactions that run step by step, and their SQL |
 //! | `socket`, [`stream`], [`web`] | TCP, Unix, TLS and HTTP connections |
 //! | `address`, [`connect_limit`] | the form of addresses, and the time limit for connecting |
@@ -25,7 +25,6 @@ pub mod backoff;
 pub mod connect_limit;
 mod consul;
 pub mod definite;
-mod describe;
 pub(crate) mod driver;
 pub(crate) mod error;
 pub mod etcd;
@@ -34,9 +33,10 @@ pub(crate) mod key_group;
 pub(crate) mod lock_service;
 pub(crate) mod locks;
 mod mongodb;
-pub(crate) mod mysql;
+mod mysql;
 pub(crate) mod nats;
 pub mod postgres;
+pub(crate) mod product;
 pub(crate) mod protocol;
 mod rabbitmq;
 pub mod redis;
@@ -67,15 +67,15 @@ pub use store_client::{Route, StoreClient};
 #[doc(hidden)]
 pub use crate::compat::definite::*;
 
-/// Every built-in protocol that a target file can name.
-pub(crate) const DRIVERS: &[&driver::Driver] = &[
-    &redis::DRIVER,
-    &etcd::DRIVER,
-    &postgres::DRIVER,
-    &zookeeper::DRIVER,
-    &mysql::DRIVER,
-    &mongodb::DRIVER,
-    &nats::DRIVER,
-    &rabbitmq::DRIVER,
-    &consul::DRIVER,
+/// Every product with a built-in client. A target file can name its protocol.
+static PRODUCTS: &[&product::Product] = &[
+    &redis::product::PRODUCT,
+    &etcd::product::PRODUCT,
+    &postgres::product::PRODUCT,
+    &zookeeper::product::PRODUCT,
+    &mysql::product::PRODUCT,
+    &mongodb::product::PRODUCT,
+    &nats::product::PRODUCT,
+    &rabbitmq::product::PRODUCT,
+    &consul::product::PRODUCT,
 ];

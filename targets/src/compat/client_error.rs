@@ -3,8 +3,9 @@
 use hyper::header::HeaderValue;
 
 use crate::clients::definite::ErrorClass;
-use crate::clients::error::{self, POSTGRES_CONTENTION};
+use crate::clients::error;
 use crate::clients::lock_service;
+use crate::clients::postgres::definite::POSTGRES_CONTENTION;
 use crate::clients::store::Request;
 use crate::clients::stream::TlsConfig;
 use crate::clients::web::{HttpRequest, HttpResponse, Lines, WebConnection};

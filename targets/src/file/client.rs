@@ -11,8 +11,8 @@ use super::request::sender::Surroundings;
 use super::request::session::{self, Session};
 use super::scenario::Scenarios;
 use super::template::{Scope, Templates};
-use crate::clients::DRIVERS;
 use crate::clients::driver::{ANY_OR_PRIMARY, Driver, Settings};
+use crate::clients::product::Product;
 use crate::clients::protocol::Protocol;
 use crate::clients::store_client::Route;
 use crate::types::{Access, Kind};
@@ -60,7 +60,7 @@ impl ProtocolDefinition {
     /// `others` are the further fields that the table may have.
     fn read(table: &Field, others: &[&str]) -> Result<Self, FileError> {
         let mut known: Vec<_> =
-            DRIVERS.iter().map(|driver| (driver.name, ProtocolName::BuiltIn(driver))).collect();
+            Product::all().map(|product| (product.protocol, ProtocolName::BuiltIn(product.driver))).collect();
         known.extend([("http", ProtocolName::Http), ("json-lines", ProtocolName::Program)]);
         let names: Vec<_> = known.iter().map(|(name, _)| *name).collect();
         let name = table.required("protocol", &format!("expected one of: {}", names.join(", ")))?;
@@ -185,6 +185,10 @@ impl ClientDefinition {
         }
     }
 
+    pub(super) fn product(&self) -> Option<&'static Product> {
+        Product::of(self.driver()?.name)
+    }
+
     /// Returns the templates of a built-in protocol's settings.
     pub(super) fn template_texts(&self) -> Vec<String> {
         let ProtocolDefinition::BuiltIn { fields, .. } = &self.protocol else { return Vec::new() };
@@ -269,10 +273,7 @@ impl ClientDefinition {
 
     /// Returns the options of a workload that suit the built-in client.
     pub(super) fn own_defaults(&self, workload: &str) -> &'static [(&'static str, &'static str)] {
-        match self.driver() {
-            Some(driver) if driver.name == "etcd" => crate::clients::etcd::own_client_defaults(workload),
-            _ => &[],
-        }
+        self.product().map_or(&[], |product| (product.workload_defaults)(workload))
     }
 
     /// Returns the requests of the `http` protocol.

@@ -60,23 +60,6 @@ pub enum Announcements {
 }
 
 impl Access {
-    /// Returns a URL in the form that the usual libraries of the protocol take. An unknown protocol is taken for HTTP.
-    pub(crate) fn usual_url(&self, address: &str) -> String {
-        let (scheme, usual_database) = match self.protocol {
-            Some("postgres") => ("postgresql", self.user.as_deref()),
-            Some("rabbitmq") => ("amqp", None),
-            Some(name @ ("mysql" | "mongodb" | "nats")) => (name, None),
-            _ => return self.url(address).unwrap_or_else(|| format!("http://{address}")),
-        };
-        let part = |before: &str, value: Option<&str>| {
-            value.filter(|value| !value.is_empty()).map(|value| format!("{before}{}", url_encode(value)))
-        };
-        let password = part(":", self.password.as_deref()).unwrap_or_default();
-        let login = part("", self.user.as_deref()).map(|user| format!("{user}{password}@"));
-        let path = part("/", self.database_name.as_deref().or(usual_database));
-        format!("{scheme}://{}{address}{}", login.unwrap_or_default(), path.unwrap_or_default())
-    }
-
     /// Returns whether the proxy can read the addresses that these servers announce.
     pub fn announcements(&self) -> Announcements {
         if self.kind == Some(Kind::Redis) && self.tls.is_none() {

@@ -4,7 +4,7 @@ use bson::{Bson, Document};
 use bytes::{Buf, BufMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
-use crate::clients::definite::MONGODB;
+use super::definite::ERRORS;
 use crate::clients::error::ClientError;
 use crate::clients::socket::Socket;
 use crate::clients::web::MAX_BODY;
@@ -51,7 +51,7 @@ pub(super) fn checked(answer: Document) -> Result<Document, ClientError> {
         let code = number(source, "code").unwrap_or_default();
         // A write conflict, or two inserts of one key.
         let is_contention = matches!(code, 112 | 11000);
-        ClientError::numbered(MONGODB, code, source.get_str("errmsg").unwrap_or_default())
+        ClientError::numbered(ERRORS, code, source.get_str("errmsg").unwrap_or_default())
             .contention_if(is_contention)
     };
     // Whatever its code, this error follows the write, which may still be replicated.

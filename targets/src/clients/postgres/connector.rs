@@ -72,7 +72,7 @@ impl Connector {
 
     pub(super) async fn describe(&self, address: &str) -> Option<ServerInfo> {
         let connection = self.dial(address).await.ok()?;
-        let server = crate::clients::describe::postgres(&connection.text("SELECT version()").await?)?;
+        let server = super::describe::server(&connection.text("SELECT version()").await?)?;
         Some(server.with_role(if connection.is_primary().await.ok()? { "primary" } else { "standby" }))
     }
 

@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 
-use crate::clients::definite::AMQP;
+use super::definite::ERRORS;
 use crate::clients::error::ClientError;
 use crate::clients::socket::Socket;
 use crate::clients::standing::Rebuff;
@@ -117,7 +117,7 @@ fn property(properties: &[u8], name: &str) -> Option<String> {
 /// Converts the arguments of a method that closes the channel or the connection.
 fn closed(mut arguments: &[u8]) -> Option<ClientError> {
     let (code, size) = (arguments.try_get_u16().ok()?, arguments.try_get_u8().ok()?);
-    Some(ClientError::numbered(AMQP, code.into(), &String::from_utf8_lossy(arguments.get(..size.into())?)))
+    Some(ClientError::numbered(ERRORS, code.into(), &String::from_utf8_lossy(arguments.get(..size.into())?)))
 }
 
 /// A connection with one open channel. It answers heartbeats only during a request. A heartbeat at another

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::logins::{self, Options, options};
 use super::products::Ports;
 use super::servers::Attempt;
 use super::{AttachedTarget, Found};
 use crate::adapter::attachment::Unready;
 use crate::adapter::{Adapter, ExistingServers};
+use crate::clients::product::login::{Options, options};
+use crate::clients::redis::product::SENTINEL_PASSWORD;
 use crate::existing_servers::discovery::{Obstacle, System};
 use crate::io::route;
 use crate::systems::endpoints::Endpoints;
@@ -132,7 +133,7 @@ impl AttachedTarget {
         let trial = self.trial(endpoints, login, attempt)?;
         let mut passwords = vec![attempt.given.get("sentinel-password").unwrap_or_default().to_owned()];
         let monitors = attempt.listeners.iter().filter(|listener| listener.ports.sentinel.is_some());
-        passwords.extend(monitors.flat_map(|listener| listener.settings.values(logins::SENTINEL_PASSWORD)));
+        passwords.extend(monitors.flat_map(|listener| listener.settings.values(SENTINEL_PASSWORD)));
         passwords.extend(trial.login().password.clone());
         passwords.dedup();
         let mut problem = None;

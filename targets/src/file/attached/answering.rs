@@ -8,19 +8,18 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::clients::client_of;
-use super::logins::{Options, options};
 use super::servers::{Attempt, Listener};
 use super::{AttachedTarget, Found};
 use crate::adapter::Adapter;
 use crate::adapter::attachment::Unready;
 use crate::adapter::formation::Formation;
+use crate::clients::product::login::{Options, options};
+use crate::clients::product::shape::FoundServers;
 use crate::clients::standing::{Part, Rebuff, Standing};
 use crate::file::FileTarget;
 use crate::types::{NodeAddress, TargetOptions};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-/// In a larger deployment, often only some servers store data.
-const USUAL_REPLICAS: usize = 3;
 
 type Answer = Result<Standing, Rebuff>;
 
@@ -214,7 +213,7 @@ impl AttachedTarget {
                 false => Err(Unready::Refused(format!("{reason}; name only its members with --service"))),
             };
         }
-        let has_one_primary = self.product.is_some_and(|it| matches!(it.protocol, "postgres" | "mongodb"));
+        let has_one_primary = self.product.is_some_and(|it| it.has_one_primary);
         let standings = Vec::from_iter(servers.iter().map(|(node, standing)| (node.name.as_str(), standing)));
         let systems = systems_of(&standings, has_one_primary);
         // Each proxy has an address of its own for the same server.
@@ -233,16 +232,12 @@ impl AttachedTarget {
                 true => Err(Unready::Refused(format!("{reason}; select the primary too"))),
             };
         }
-        Ok(match self.product.map(|product| product.protocol) {
-            // A single server has no stronger one.
-            Some("mongodb") if count(Part::Standalone) > 0 => options(&[("read-concern", "local")]),
-            Some("nats") => {
-                let behind = attempt.listeners.len() - self.entrances.len().min(attempt.listeners.len());
-                let count = if self.entrances.is_empty() { servers.len() } else { behind };
-                options(&[("replicas", &count.clamp(1, USUAL_REPLICAS).to_string())])
-            }
-            _ => Options::new(),
-        })
+        let behind = attempt.listeners.len().saturating_sub(self.entrances.len());
+        let found = FoundServers {
+            count: if self.entrances.is_empty() { servers.len() } else { behind },
+            has_standalone: count(Part::Standalone) > 0,
+        };
+        Ok(self.product.map(|product| (product.found_options)(&found)).unwrap_or_default())
     }
 
     /// Returns an address by which the other containers reach a node, if possible also after it was replaced.

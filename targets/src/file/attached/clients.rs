@@ -6,10 +6,9 @@ use std::sync::{Arc, PoisonError};
 
 use workloads::internal::{Field, FileError};
 
-use super::products::Product;
-use super::tls;
-use crate::clients::driver::{ANY_OR_PRIMARY, POOLED, RUN_NAME, TLS_FIELDS};
-use crate::clients::mysql;
+use crate::clients::driver::{ANY_OR_PRIMARY, RUN_NAME, TLS_FIELDS};
+use crate::clients::product::Product;
+use crate::clients::product::shape::Shape;
 use crate::clients::protocol::Protocol;
 use crate::file::changed_settings::ChangedSettings;
 use crate::file::client::{ClientDefinition, Transport};
@@ -45,14 +44,11 @@ const TOP_FIELDS: &[&str] = &[
     "availability",
 ];
 /// The fields of `[client]` in which containers differ from the servers of a built-in target, with their summaries.
-const FOUND_FIELDS: [(&str, &str); 7] = [
+const FOUND_FIELDS: [(&str, &str); 4] = [
     ("user", "user name; by default, that in the server's settings"),
     ("password", "password, or env:NAME or file:PATH; by default, that in the server's settings"),
     ("token", "token, or env:NAME or file:PATH; by default, that in the server's settings"),
     ("database", "name of the database"),
-    ("auth_database", "database that has the user; by default, admin"),
-    ("vhost", "virtual host"),
-    ("replicas", "number of replicas of the clients' data; by default, up to 3"),
 ];
 const TLS_SUMMARIES: [&str; 4] = [
     "whether to use TLS: true or false; by default, only if the server requires it or a file is given",
@@ -60,34 +56,6 @@ const TLS_SUMMARIES: [&str; 4] = [
     "PEM file with the client certificate",
     "PEM file with the client's private key",
 ];
-/// The fields that suit only the servers which a built-in target configures.
-const OWN_FIELDS: [&str; 2] = ["election_timeout_ms", "session_seconds"];
-/// The workloads that need no fixed server, as the locks of PostgreSQL do.
-const REPLICATED_WORKLOADS: [&str; 9] =
-    ["set", "register", "counter", "append", "rw-register", "bank", "write-skew", "long-fork", "convergence"];
-/// A MongoDB without a replica set has no transactions.
-const STANDALONE_WORKLOADS: [&str; 3] = ["set", "register", "counter"];
-
-/// What the outline of a deployment shows of its servers.
-#[derive(Default)]
-pub(super) struct Shape {
-    pub(super) is_replicated: bool,
-    /// Whether the only server is certainly no cluster of one.
-    pub(super) is_standalone: bool,
-    /// The name for the clients' data, if the servers have other users.
-    pub(super) run_name: Option<String>,
-}
-
-impl Shape {
-    /// Returns whether a read can show a write before that is safe. Its client has no acknowledgment then.
-    pub(super) fn shows_uncommitted(&self, protocol: &str) -> bool {
-        match protocol {
-            "postgres" | "mysql" => self.is_replicated,
-            "mongodb" => !self.is_replicated,
-            _ => false,
-        }
-    }
-}
 
 fn built_in(name: &str) -> Option<Definition> {
     let (file, text) =
@@ -114,14 +82,18 @@ fn add_option(definition: &mut Definition, field: &'static str, summary: &str) {
 }
 
 /// Chooses the workloads and the reads for the servers that the deployment has.
-fn suit_shape(definition: &mut Definition, protocol: &str, shape: &Shape) {
-    if protocol == "mysql" {
-        definition.client.replace_driver(&mysql::WITH_ROLES);
-        // Stock servers allow anomalies at their default isolation level, so transactions must be asked for.
-        definition.workloads.sort_by_key(|workload| *workload != "set");
+fn suit_shape(definition: &mut Definition, product: &Product, shape: &Shape) {
+    let changes = (product.client_changes)(shape);
+    if let Some(driver) = changes.driver {
+        definition.client.replace_driver(driver);
     }
-    if matches!(protocol, "postgres" | "mysql") && shape.is_replicated {
-        definition.workloads = REPLICATED_WORKLOADS.to_vec();
+    if let Some(workloads) = changes.workloads {
+        definition.workloads = workloads.to_vec();
+    }
+    if let Some(first) = changes.default_workload {
+        definition.workloads.sort_by_key(|workload| *workload != first);
+    }
+    if changes.follows_primary {
         definition.client.follow_option_reads();
         definition.options.retain(|option| option.name != "reads");
         definition.options.push(OptionDefinition {
@@ -132,12 +104,8 @@ fn suit_shape(definition: &mut Definition, protocol: &str, shape: &Shape) {
             secret: false,
         });
     }
-    if protocol == "mongodb" {
-        // The first contact sets this for a replica set that nothing initiates.
-        definition.client.replace_field("members", "{{ opt.members | default('') }}".to_owned());
-    }
-    if protocol == "mongodb" && shape.is_standalone {
-        definition.workloads = STANDALONE_WORKLOADS.to_vec();
+    for &(field, template) in changes.fields {
+        definition.client.replace_field(field, template.to_owned());
     }
     if let Some(name) = &shape.run_name {
         definition.client.replace_field(RUN_NAME, name.clone());
@@ -189,10 +157,11 @@ impl FileTarget {
     pub(super) fn clients_of_built_in(name: &str, shape: &Shape) -> Option<Self> {
         let mut definition = built_in(name)?;
         let driver = definition.client.driver()?;
-        let port = Product::of(driver.name)?.port;
+        let product = Product::of(driver.name)?;
+        let port = product.port;
         let address = &mut definition.client.address;
         address.text = format!("{{{{ node.client_ip }}}}:{{{{ found_ports[node.name] | default({port}) }}}}");
-        for field in OWN_FIELDS {
+        for field in product.own_fields {
             definition.client.replace_field(field, String::new());
         }
 
@@ -203,15 +172,14 @@ impl FileTarget {
             definition.options.into_iter().partition(|option| is_for_clients(&option.name));
         definition.options = options;
         definition.hunt.vary.retain(|(name, _)| is_for_clients(name));
-        for (field, summary) in FOUND_FIELDS.into_iter().filter(|(field, _)| driver.fields.contains(field)) {
+        let common = FOUND_FIELDS.iter().filter(|(field, _)| driver.fields.contains(field));
+        for (field, summary) in common.chain(product.found_fields) {
             add_option(&mut definition, field, summary);
         }
-        for (field, summary) in
-            TLS_FIELDS.into_iter().zip(TLS_SUMMARIES).filter(|_| tls::is_supported(driver.name))
-        {
+        for (field, summary) in TLS_FIELDS.into_iter().zip(TLS_SUMMARIES).filter(|_| product.tls.is_some()) {
             add_option(&mut definition, field, summary);
         }
-        suit_shape(&mut definition, driver.name, shape);
+        suit_shape(&mut definition, product, shape);
         // The sizes of the file are those of the clusters that it can set up.
         definition.nodes = 1..=usize::MAX;
         let fixed: Vec<OptionDefinition> = fixed;
@@ -264,9 +232,9 @@ fn drop_servers(definition: &mut Definition) {
     definition.changed_settings = ChangedSettings::default();
     definition.independent_servers = false;
     definition.uses_host_names = false;
-    if definition.client.driver().is_some_and(|driver| driver.name == "postgres") {
-        // Any container may be a pooler.
-        definition.client.replace_field(POOLED, "true".to_owned());
+    let fields = definition.client.product().map(|product| product.container_fields);
+    for &(field, value) in fields.unwrap_or_default() {
+        definition.client.replace_field(field, value.to_owned());
     }
 }
 

@@ -9,7 +9,7 @@
 //! | `selection` | which services a run has |
 //! | `companions` | recognizes Sentinels and setup steps |
 //! | `topology` | which servers seem to belong together, and the runs to suggest |
-//! | `settings`, `words` | the variables, commands and files of a container |
+//! | `settings` | reads the variables, commands and files of a container |
 //! | `logins`, `tls`, `secrets` | what clients and masks take from those |
 //! | `servers` | which nodes listen for clients, and how long a run waits for them |
 //! | `announcing`, `answering` | the first contact with Redis or etcd, and with the other products |
@@ -17,18 +17,7 @@
 //! | `test_ports` | the port and the login of each container, for the user's own tests |
 //! | `adapter` | the interface to the harness |
 //!
-//! # Adding a database
-//!
-//! Products are matched by the name of their protocol, so the compiler does not report a place that is missing.
-//!
-//! | part | place |
-//! |---|---|
-//! | Its images, programs and port | `products.rs` |
-//! | Its logins, secrets and certificates | `logins.rs`, `secrets.rs`, `tls.rs` |
-//! | Which servers the clients use, and with which workloads | `selection.rs`, `answering.rs`, `clients.rs` |
-//! | Its data directory | `harness/machines/src/backend/attached/compose/data.rs` |
-//! | Reading its settings | `harness/machines/src/backend/attached/usual_clients.rs` |
-//! | A finding's steps without Stormglass | `harness/src/drivers/hunt/plain_steps/` |
+//! These modules take what is special about a product from its descriptor, `targets/src/clients/NAME/product.rs`.
 
 mod adapter;
 mod announcing;
@@ -46,7 +35,6 @@ mod settings;
 mod test_ports;
 mod tls;
 mod topology;
-mod words;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -58,14 +46,14 @@ use super::{FileTarget, option_error, read_file};
 use crate::adapter::Adapter;
 use crate::adapter::attachment::ServiceOutline;
 use crate::adapter::service::{Role, Service};
+use crate::clients::product::Product;
+use crate::clients::product::login::Options;
+use crate::clients::product::shape::Shape;
 use crate::existing_servers::footprint::Footprint;
 use crate::systems::endpoints::Endpoints;
 use crate::systems::redis_lock;
-use crate::types::{Kind, NodeAddress, OptionError};
-use clients::Shape;
+use crate::types::{NodeAddress, OptionError};
 pub use clients::{BARE_PROJECT, bare_project};
-use logins::Options;
-use products::Product;
 pub use products::target_for;
 pub use sample_requests::SampleRequests;
 pub use selection::NamedService;
@@ -165,8 +153,9 @@ pub fn attach(
     let is_application = of_file.is_some();
     let protocol = match (&of_file, target.about().endpoint_kind) {
         (Some(of_file), _) => of_file.definition.client.driver().map(|driver| driver.name),
-        (None, Some(Kind::Etcd)) => Some("etcd"),
-        (None, Some(Kind::Redis)) => Some("redis"),
+        (None, Some(kind)) => {
+            Product::all().find(|it| it.driver.endpoints == Some(kind)).map(|it| it.protocol)
+        }
         (None, None) => {
             Some(clients::protocol_of_built_in(target.name()).ok_or_else(|| without_clients(target))?)
         }
@@ -254,9 +243,9 @@ pub fn attach(
             Clients::Discovered(Box::new(if is_redlock { endpoints.with_redlock() } else { endpoints }))
         }
         (None, None) => {
-            let name = match target.name() {
-                "mysql" => topology::kind_of_mysql(&system.servers, all),
-                other => other,
+            let name = match product.filter(|product| product.protocol == target.name()) {
+                Some(product) => topology::variant_of(product, &system.servers, all),
+                None => target.name(),
             };
             let built_in = FileTarget::clients_of_built_in(name, &shape);
             Clients::OfFile(Box::new(built_in.ok_or_else(|| without_clients(target))?))
@@ -288,7 +277,7 @@ pub fn attach(
         roles: services.iter().map(role).collect(),
         others: all.iter().filter(|service| !names.contains(&service.name)).cloned().collect(),
         shows_uncommitted: !is_application
-            && protocol.is_some_and(|protocol| shape.shows_uncommitted(protocol)),
+            && product.is_some_and(|product| (product.client_changes)(&shape).shows_uncommitted),
         learned: Mutex::new(Learned::of(all)),
         clients,
         product,

@@ -3,222 +3,16 @@
 use std::path::Path;
 
 use crate::adapter::attachment::{Activity, ServiceOutline};
+use crate::clients::product::Product;
 
 /// The port of Sentinel, which speaks the protocol of Redis but has no data.
 pub(super) const SENTINEL_PORT: u16 = 26379;
 const SENTINEL: &str = "sentinel";
 
-/// The servers of one protocol.
-pub(super) struct Product {
-    /// The name of the protocol, and of a built-in target that speaks it.
-    pub(super) protocol: &'static str,
-    pub(super) port: u16,
-    /// The last parts of the names of its usual images.
-    images: &'static [&'static str],
-    /// The file names of its server programs.
-    programs: &'static [&'static str],
-    /// The file names of the programs that administer it.
-    tools: &'static [&'static str],
-    /// The settings and variables that choose another port.
-    pub(super) port_settings: &'static [&'static str],
-    /// The configuration that its images read without being told.
-    pub(super) usual_files: &'static [&'static str],
-    /// Parts of the words, in lower case, that show a server to be one of several.
-    pub(super) cluster_marks: &'static [&'static str],
-}
-
-/// Parts of the names of proxies and poolers, and of their images and programs.
-const PROXIES: [&str; 13] = [
-    "proxy",
-    "nginx",
-    "envoy",
-    "traefik",
-    "bouncer",
-    "pgpool",
-    "pgcat",
-    "odyssey",
-    "maxscale",
-    "mysql-router",
-    "mysqlrouter",
-    "predixy",
-    "nutcracker",
-];
-/// The programs with which the image of a product becomes a proxy.
-const PROXY_PROGRAMS: [&str; 6] = ["mongos", "grpc-proxy", "haproxy", "pgbouncer", "pgpool", "mysqlrouter"];
-
-const PRODUCTS: &[Product] = &[
-    Product {
-        protocol: "redis",
-        port: 6379,
-        images: &[
-            "redis",
-            "redis-sentinel",
-            "redis-cluster",
-            "redis-stack",
-            "redis-stack-server",
-            "valkey",
-            "valkey-sentinel",
-            "valkey-cluster",
-            "keydb",
-            "dragonfly",
-        ],
-        programs: &[
-            "redis-server",
-            "redis-sentinel",
-            "valkey-server",
-            "valkey-sentinel",
-            "keydb-server",
-            "dragonfly",
-        ],
-        tools: &["redis-cli", "valkey-cli", "redis-benchmark"],
-        port_settings: &["port", "tls-port", "REDIS_PORT_NUMBER", "REDIS_TLS_PORT_NUMBER"],
-        usual_files: &[
-            "/usr/local/etc/redis/redis.conf",
-            "/etc/redis/redis.conf",
-            "/redis-stack.conf",
-            "/opt/bitnami/redis/etc/redis.conf",
-        ],
-        cluster_marks: &[
-            "replicaof",
-            "slaveof",
-            "cluster-enabled",
-            "--cluster",
-            "_nodes",
-            "replication_mode",
-            "master_host",
-        ],
-    },
-    Product {
-        protocol: "etcd",
-        port: 2379,
-        images: &["etcd"],
-        programs: &["etcd"],
-        tools: &["etcdctl"],
-        port_settings: &[],
-        usual_files: &[],
-        cluster_marks: &["initial-cluster", "initial_cluster", "discovery"],
-    },
-    Product {
-        protocol: "nats",
-        port: 4222,
-        images: &["nats"],
-        programs: &["nats-server"],
-        tools: &[],
-        port_settings: &["port", "p", "NATS_CLIENT_PORT_NUMBER"],
-        usual_files: &[],
-        cluster_marks: &["routes", "cluster"],
-    },
-    Product {
-        protocol: "postgres",
-        port: 5432,
-        images: &[
-            "postgres",
-            "postgresql",
-            "postgresql-repmgr",
-            "postgis",
-            "pgvector",
-            "timescaledb",
-            "timescaledb-ha",
-            "patroni",
-            "spilo",
-        ],
-        programs: &["postgres", "postmaster", "patroni"],
-        tools: &["psql", "pg_dump", "pg_dumpall", "pg_restore", "pgbench", "createdb"],
-        port_settings: &["port", "p", "PGPORT", "POSTGRESQL_PORT_NUMBER"],
-        usual_files: &["/var/lib/postgresql/data/postgresql.conf", "/home/postgres/postgres.yml"],
-        cluster_marks: &[
-            "pg_basebackup",
-            "primary_conninfo",
-            "patroni",
-            "spilo",
-            "repmgr",
-            "replicat",
-            "etcd",
-            "pg_autoctl",
-            "master_host",
-            "primary_host",
-        ],
-    },
-    Product {
-        protocol: "mysql",
-        port: 3306,
-        images: &[
-            "mysql",
-            "mysql-server",
-            "mariadb",
-            "mariadb-galera",
-            "percona",
-            "percona-server",
-            "percona-xtradb-cluster",
-        ],
-        programs: &["mysqld", "mariadbd"],
-        tools: &["mysql", "mariadb", "mysqlsh", "mysqldump", "mysqladmin"],
-        port_settings: &["port", "MYSQL_TCP_PORT", "MYSQL_PORT_NUMBER", "MARIADB_PORT_NUMBER"],
-        usual_files: &[],
-        cluster_marks: &[
-            "wsrep",
-            "galera",
-            "replicat",
-            "server-id",
-            "server_id",
-            "master_host",
-            "source_host",
-            "cluster_join",
-        ],
-    },
-    Product {
-        protocol: "mongodb",
-        port: 27017,
-        images: &[
-            "mongo",
-            "mongodb",
-            "mongodb-sharded",
-            "mongodb-community-server",
-            "mongodb-enterprise-server",
-            "percona-server-mongodb",
-        ],
-        programs: &["mongod"],
-        tools: &["mongosh", "mongo", "mongoimport", "mongorestore", "mongodump"],
-        port_settings: &["port", "MONGODB_PORT_NUMBER"],
-        usual_files: &[],
-        cluster_marks: &["replset", "replica_set", "rs.initiate", "configdb", "sharding"],
-    },
-    Product {
-        protocol: "zookeeper",
-        port: 2181,
-        images: &["zookeeper", "cp-zookeeper"],
-        programs: &[],
-        tools: &["zkCli.sh"],
-        port_settings: &["clientPort", "ZOO_PORT", "ZOO_PORT_NUMBER", "ZOOKEEPER_CLIENT_PORT"],
-        usual_files: &["/conf/zoo.cfg"],
-        cluster_marks: &["server.1", "zoo_servers", "zookeeper_servers"],
-    },
-    Product {
-        protocol: "rabbitmq",
-        port: 5672,
-        images: &["rabbitmq"],
-        programs: &[],
-        tools: &["rabbitmqadmin"],
-        port_settings: &[
-            "listeners.tcp.default",
-            "RABBITMQ_NODE_PORT",
-            "RABBITMQ_NODE_PORT_NUMBER",
-            "listeners.ssl.default",
-        ],
-        usual_files: &["/etc/rabbitmq/rabbitmq.conf"],
-        cluster_marks: &["cluster", "erl_cookie", "erlang_cookie"],
-    },
-    Product {
-        protocol: "consul",
-        port: 8500,
-        images: &["consul"],
-        programs: &["consul"],
-        tools: &[],
-        port_settings: &["http-port", "http", "https-port", "https", "CONSUL_HTTP_PORT_NUMBER"],
-        usual_files: &[],
-        cluster_marks: &["join", "bootstrap-expect", "bootstrap_expect"],
-    },
-];
+/// Parts of the names and images of the proxies for any protocol.
+const PROXIES: &[&str] = &["proxy", "nginx", "envoy", "traefik"];
+/// The programs with which any image becomes such a proxy.
+const PROXY_PROGRAMS: &[&str] = &["haproxy"];
 
 /// Returns the last part of the name of an image, without its tag.
 fn short_name(image: &str) -> &str {
@@ -252,36 +46,36 @@ fn started_programs(service: &ServiceOutline) -> Vec<&str> {
 
 /// Returns whether a service passes the connections of clients on to servers.
 pub(super) fn is_proxy(service: &ServiceOutline) -> bool {
-    let is_router = service.environment.get("MONGODB_SHARDING_MODE").is_some_and(|mode| mode == "mongos");
+    let is_set = |(name, value): (&str, &str)| service.environment.get(name).is_some_and(|own| own == value);
+    let is_router = Product::all().any(|product| product.proxies.router_variable.is_some_and(is_set));
     let own_name =
         if target_of_image(service).is_none() || service.is_built { service.name.as_str() } else { "" };
     let names = [short_name(&service.image), short_name(&service.base_image), own_name];
+    let programs = Vec::from_iter(command_names(service).take(2).chain(started_programs(service)));
+    let has_any = |parts: &[&str], known_programs: &[&str]| {
+        programs.iter().any(|name| known_programs.contains(name))
+            || names.iter().any(|name| parts.iter().any(|part| name.contains(part)))
+    };
     is_router
-        || command_names(service)
-            .take(2)
-            .chain(started_programs(service))
-            .any(|name| PROXY_PROGRAMS.contains(&name))
-        || names.iter().any(|name| PROXIES.iter().any(|part| name.contains(part)))
+        || has_any(PROXIES, PROXY_PROGRAMS)
+        || Product::all().any(|product| has_any(product.proxies.names, product.proxies.programs))
 }
 
 fn target_of_image(service: &ServiceOutline) -> Option<&'static Product> {
-    PRODUCTS.iter().find(|product| product.has_image(service))
+    Product::all().filter(|product| product.has_image(service)).min_by_key(|product| product.precedence)
+}
+
+/// Returns the product that the image or the command of a service shows.
+pub(super) fn product_of(service: &ServiceOutline) -> Option<&'static Product> {
+    Product::all().filter(|product| product.is_in(service)).min_by_key(|product| product.precedence)
 }
 
 /// Returns the built-in target whose client suits a service, if its image or command shows one.
 pub fn target_for(service: &ServiceOutline) -> Option<&'static str> {
-    Product::all().find(|product| product.is_in(service)).map(|product| product.protocol)
+    product_of(service).map(|product| product.protocol)
 }
 
 impl Product {
-    pub(super) fn all() -> impl Iterator<Item = &'static Product> {
-        PRODUCTS.iter()
-    }
-
-    pub(super) fn of(protocol: &str) -> Option<&'static Product> {
-        PRODUCTS.iter().find(|product| product.protocol == protocol)
-    }
-
     fn is_program(&self, word: &str) -> bool {
         let name = Path::new(word).file_name().unwrap_or_default();
         self.programs.iter().any(|program| name == *program)
@@ -334,12 +128,8 @@ impl Product {
     /// Returns whether the name or a port of a service suggests this product. So do those of its proxies and tools.
     pub(super) fn may_be_in(&self, service: &ServiceOutline) -> bool {
         let has_name = self.images.iter().any(|image| service.name.contains(image));
-        let is_sentinel = self.has_sentinels() && looks_like_sentinel(service);
+        let is_sentinel = self.has_sentinels && looks_like_sentinel(service);
         has_name || is_sentinel || service.ports.contains(&self.port)
-    }
-
-    pub(super) fn has_sentinels(&self) -> bool {
-        self.protocol == "redis"
     }
 
     /// Returns the command lines of this product's servers in a container.
@@ -357,8 +147,8 @@ impl Product {
     pub(super) fn ports_in(&self, activity: &Activity, configured: &[u16]) -> Ports {
         let listens = |port: &u16| activity.listening.contains(port);
         let usual_server = Some(self.port).filter(listens);
-        let usual_sentinel = Some(SENTINEL_PORT).filter(listens).filter(|_| self.has_sentinels());
-        let is_sentinel = |command: &String| self.has_sentinels() && command.contains(SENTINEL);
+        let usual_sentinel = Some(SENTINEL_PORT).filter(listens).filter(|_| self.has_sentinels);
+        let is_sentinel = |command: &String| self.has_sentinels && command.contains(SENTINEL);
         let has_server = self.servers_in(activity).any(|command| !is_sentinel(command));
         let has_sentinel = self.servers_in(activity).any(is_sentinel);
         // The ports for peers are conventionally above the one for clients.

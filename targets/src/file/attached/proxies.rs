@@ -1,18 +1,8 @@
 //! Finds the proxies that surely pass on the protocol of a server, so that a run through them can be suggested.
 
-use super::products::{Product, is_proxy};
+use super::products::is_proxy;
 use crate::adapter::attachment::ServiceOutline;
-
-/// Parts of the images of the proxies that speak only one protocol.
-const POOLERS: [(&str, &str); 7] = [
-    ("pgbouncer", "postgres"),
-    ("pgpool", "postgres"),
-    ("pgcat", "postgres"),
-    ("odyssey", "postgres"),
-    ("proxysql", "mysql"),
-    ("maxscale", "mysql"),
-    ("mysql-router", "mysql"),
-];
+use crate::clients::product::Product;
 
 /// Returns the value of `--service` that leads through `proxy` to a server that its settings name.
 ///
@@ -23,8 +13,8 @@ pub(super) fn entrance(product: &Product, proxy: &ServiceOutline, server: &Servi
         return None;
     }
     let has_image = |part: &str| proxy.image.contains(part) || proxy.base_image.contains(part);
-    if let Some((_, protocol)) = POOLERS.iter().find(|(image, _)| has_image(image)) {
-        return (*protocol == product.protocol).then(|| proxy.name.clone());
+    if let Some(pooled) = Product::all().find(|it| it.proxies.poolers.iter().any(|image| has_image(image))) {
+        return (pooled.protocol == product.protocol).then(|| proxy.name.clone());
     }
     let names = [&server.name].into_iter().chain(&server.aliases);
     let addresses = Vec::from_iter(names.map(|name| format!("{name}:{}", product.port)));

@@ -3,36 +3,22 @@
 use percent_encoding::percent_decode_str;
 use serde_json::Value as Json;
 
-use super::logins::Options;
-use super::settings::Settings;
-use super::words;
 use crate::adapter::attachment::{DeploymentSecrets, ServiceOutline};
+use crate::clients::product::login::Options;
+use crate::clients::product::settings::ContainerSettings;
+use crate::clients::product::{PasswordFlag, Product, words};
 use crate::types::masking::secret_in_setting;
 
 /// A shorter secret would also match ordinary text.
 const MIN_DISTINCT_BYTES: usize = 6;
-/// The settings whose value is a secret, wherever they appear.
-const SETTINGS: [&str; 7] = [
-    "requirepass",
-    "masterauth",
-    "primaryauth",
-    "sentinel-pass",
-    "default_pass",
-    "initial_management",
-    "tls-key-file-pass",
-];
-/// These are also words of sentences, so they count only as flags, or with `=` or `:`.
+/// Names of secrets. They are also words of sentences, so they count only as flags, or with `=` or `:`.
 const KEYS: [&str; 8] = ["password", "passwd", "pwd", "pass", "token", "secret", "auth", "api-key"];
 /// How many words may lie between a tool or the user of an ACL, and the password.
 const REACH: usize = 12;
-const MYSQL_TOOLS: [&str; 7] =
-    ["mysql", "mysqladmin", "mysqldump", "mysqlsh", "mariadb", "mariadb-admin", "mariadb-dump"];
-const REDIS_TOOLS: [&str; 4] = ["redis-cli", "valkey-cli", "keydb-cli", "redis-benchmark"];
-const MONGODB_TOOLS: [&str; 5] = ["mongosh", "mongo", "mongoimport", "mongorestore", "mongodump"];
 const SWITCHES: [&str; 8] = ["yes", "no", "true", "false", "on", "off", "none", "null"];
 /// Usual passwords that are also words of logs and results.
-const COMMON_WORDS: &str = "password passwd secret example changeme default admin administrator postgres postgresql \
-    mariadb mongodb rabbitmq zookeeper consul valkey bitnami docker database master replica replication replicator primary \
+const COMMON_WORDS: &str = "password passwd secret example changeme default admin administrator \
+    bitnami docker database master replica replication replicator primary \
     secondary cluster server client sentinel testing development production localhost system public private required \
     enabled disabled unknown invalid failed stormglass";
 
@@ -58,14 +44,14 @@ impl Collector {
             collector.public.extend(names.map(|name| name.to_lowercase()));
         }
         for service in services {
-            collector.add_settings(&Settings::of_outline(service));
+            collector.add_settings(&ContainerSettings::of_outline(service));
             collector.add_unnamed(&words::of_arguments(&service.health_check));
             service.secrets.iter().for_each(|secret| collector.add(secret));
         }
         collector
     }
 
-    pub(super) fn add_settings(&mut self, settings: &Settings) {
+    pub(super) fn add_settings(&mut self, settings: &ContainerSettings) {
         for (name, value) in &settings.environment {
             match name.strip_suffix("_FILE").zip(settings.files.get(value)) {
                 Some((name, text)) => self.add_variable(name, text),
@@ -76,7 +62,8 @@ impl Collector {
             self.add_contents(text);
         }
         self.add_unnamed(&settings.words);
-        for (_, value) in settings.placed(&SETTINGS) {
+        let names = Vec::from_iter(Product::all().flat_map(|product| product.secret_settings).copied());
+        for (_, value) in settings.placed(&names) {
             self.add(&value);
         }
         for (at, value) in settings.placed(&KEYS) {
@@ -108,14 +95,18 @@ impl Collector {
                 let mut own_names = earlier.iter().filter_map(|it| it.rsplit('/').next());
                 own_names.any(|own| names.iter().any(|name| own.eq_ignore_ascii_case(name)))
             };
-            let password = match earlier.last().map(String::as_str) {
-                Some("-a") if follows(&REDIS_TOOLS) => Some(word.as_str()),
-                Some("-p") if follows(&MONGODB_TOOLS) => Some(word.as_str()),
-                _ if word.starts_with("-p") && follows(&MYSQL_TOOLS) => word.strip_prefix("-p"),
-                _ if word.starts_with('>') && follows(&["user", "--user", "setuser"]) && follows(&["on"]) => {
-                    word.strip_prefix('>')
-                }
-                _ => None,
+            let flags = || Product::all().filter_map(|product| product.password_flag.as_ref());
+            let is_before = |it: &PasswordFlag| {
+                !it.is_joined && earlier.last().is_some_and(|last| last == it.flag) && follows(it.tools)
+            };
+            let is_prefix =
+                |it: &&PasswordFlag| it.is_joined && word.starts_with(it.flag) && follows(it.tools);
+            let password = if flags().any(is_before) {
+                Some(word.as_str())
+            } else if let Some(joined) = flags().find(is_prefix) {
+                word.strip_prefix(joined.flag)
+            } else {
+                word.strip_prefix('>').filter(|_| follows(&["user", "--user", "setuser"]) && follows(&["on"]))
             };
             if let Some(password) = password.filter(|it| !it.starts_with('$')) {
                 self.add(password);
@@ -176,6 +167,7 @@ impl Collector {
         }
         let is_ordinary = secret.len() < MIN_DISTINCT_BYTES
             || COMMON_WORDS.split_whitespace().any(|word| word.contains(&lower))
+            || Product::all().any(|product| product.has_name_with(&lower))
             || self.public.iter().any(|name| name.contains(&lower));
         let set = if is_ordinary { &mut self.secrets.ordinary } else { &mut self.secrets.distinct };
         set.insert(secret.to_owned());

@@ -5,9 +5,10 @@ use std::str::FromStr;
 use workloads::nearest::did_you_mean;
 
 use super::companions::{is_sentinel, is_setup_step};
-use super::products::{Product, SENTINEL_PORT, is_proxy, target_for};
+use super::products::{SENTINEL_PORT, is_proxy, target_for};
 use super::topology::{self, refers_to};
 use crate::adapter::attachment::ServiceOutline;
+use crate::clients::product::Product;
 use crate::types::OptionError;
 
 /// The value of `--service`: `NAME` or `NAME:PORT`. For pods, `NAME/CONTAINER` can take the place of the name.
@@ -135,11 +136,11 @@ impl System {
         system
     }
 
-    /// Takes the servers of a product. Clients use those themselves, except in a sharded MongoDB.
+    /// Takes the servers of a product. Clients use those themselves, unless it has routers.
     pub(super) fn of_product(product: Option<&Product>, all: &[ServiceOutline]) -> Self {
         let lasting = Vec::from_iter(all.iter().filter(|service| !is_setup_step(service)).cloned());
         let is_router = |service: &&ServiceOutline| {
-            product.is_some_and(|it| it.protocol == "mongodb" && it.has_image(service)) && is_proxy(service)
+            product.is_some_and(|it| it.proxies.has_routers && it.has_image(service)) && is_proxy(service)
         };
         let entrances = lasting.iter().filter(is_router).map(|service| service.name.clone()).collect();
         System { servers: of_product(product, &lasting), entrances }

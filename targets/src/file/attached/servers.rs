@@ -7,15 +7,16 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::clients::client_of;
-use super::logins::{self, Options};
-use super::products::{Ports, Product};
+use super::products::Ports;
 use super::secrets::Collector;
-use super::settings::Settings;
-use super::{AttachedTarget, Clients, companions, tls};
+use super::{AttachedTarget, Clients, companions, logins, tls};
 use crate::adapter::ExistingServers;
 use crate::adapter::attachment::{
     Activity, Attachment, DeploymentSecrets, ServiceOutline, Starting, Unready,
 };
+use crate::clients::product::Product;
+use crate::clients::product::login::Options;
+use crate::clients::product::settings::ContainerSettings;
 use crate::types::{NodeAddress, TargetOptions};
 
 /// How long nothing may happen before the run goes on without a server, or without its meeting the others. Sentinels ask
@@ -27,14 +28,14 @@ const SHORT_PATIENCE: Duration = Duration::from_secs(10);
 const LOGIN_PATIENCE: Duration = Duration::from_secs(2);
 /// How much of the `sleep` in a setup step adds to the patience. The harness gives up soon after that.
 const MAX_SLEEP: Duration = Duration::from_secs(25);
-/// The usual ports of PgBouncer, ProxySQL, MySQL Router and Patroni's HAProxy.
-const PROXY_PORTS: [u16; 4] = [6432, 6033, 6446, 5000];
+/// The usual port of an HAProxy in front of a database.
+const HAPROXY_PORT: u16 = 5000;
 
 /// A node with the ports on which it serves the protocol.
 pub(super) struct Listener<'a> {
     pub(super) node: &'a NodeAddress,
     pub(super) ports: Ports,
-    pub(super) settings: Arc<Settings>,
+    pub(super) settings: Arc<ContainerSettings>,
 }
 
 /// Which waits are not over yet.
@@ -57,7 +58,7 @@ pub(super) struct Attempt<'a> {
 /// What the attempts have read from the containers.
 pub(super) struct Learned {
     /// The settings of each node, with the ports on which it listened when they were read.
-    settings: BTreeMap<String, (Vec<u16>, Arc<Settings>)>,
+    settings: BTreeMap<String, (Vec<u16>, Arc<ContainerSettings>)>,
     collector: Collector,
     secrets: Arc<DeploymentSecrets>,
 }
@@ -180,15 +181,21 @@ impl AttachedTarget {
     }
 
     /// Reads the settings again when a port opens, because a start script may have written them just before.
-    async fn settings_of(&self, node: &str, activity: &Activity, start: &Starting<'_>) -> Arc<Settings> {
+    async fn settings_of(
+        &self,
+        node: &str,
+        activity: &Activity,
+        start: &Starting<'_>,
+    ) -> Arc<ContainerSettings> {
         let known = self.learned().settings.get(node).cloned();
         if let Some((_, settings)) = known.filter(|(ports, _)| *ports == activity.listening) {
             return settings;
         }
         let Some(service) = self.service_of(node) else { return Arc::default() };
         let product = self.product.filter(|_| self.is_expected(node) && !self.has_own_addresses);
-        let settings =
-            Arc::new(Settings::of_node(service, node, start.inside, product.map(|it| it.usual_files)).await);
+        let settings = Arc::new(
+            ContainerSettings::of_node(service, node, start.inside, product.map(|it| it.usual_files)).await,
+        );
         let mut learned = self.learned();
         learned.collect(|collector| collector.add_settings(&settings));
         learned.settings.insert(node.to_owned(), (activity.listening.clone(), Arc::clone(&settings)));
@@ -204,10 +211,11 @@ impl AttachedTarget {
         let mut listeners = Vec::from_iter(&attempt.listeners);
         listeners.sort_by_key(|it| (it.ports.server.is_none(), self.is_entrance(&it.node.name)));
         let servers = Vec::from_iter(listeners.iter().map(|listener| listener.settings.as_ref()));
-        let others = Vec::from_iter(self.services.iter().chain(&self.others).map(Settings::of_outline));
-        let logins = logins::candidates(product.protocol, &servers, &others, attempt.given);
+        let others =
+            Vec::from_iter(self.services.iter().chain(&self.others).map(ContainerSettings::of_outline));
+        let logins = logins::candidates(product, &servers, &others, attempt.given);
         self.learned().collect(|collector| logins.iter().for_each(|login| collector.add_login(login)));
-        (tls::candidates(product.protocol, &servers, attempt.given), logins)
+        (tls::candidates(product, &servers, attempt.given), logins)
     }
 
     /// Returns the error for a login that `node` has refused.
@@ -261,7 +269,7 @@ impl AttachedTarget {
     fn find_listeners<'a>(
         &self,
         product: &Product,
-        candidates: Vec<(&'a NodeAddress, &Activity, Arc<Settings>)>,
+        candidates: Vec<(&'a NodeAddress, &Activity, Arc<ContainerSettings>)>,
         attempt: &mut Attempt<'a>,
     ) -> Result<(), Unready> {
         // A proxy has the port of the servers, but not their program.
@@ -294,13 +302,20 @@ impl AttachedTarget {
         Ok(())
     }
 
-    fn ports_of(&self, product: &Product, node: &str, activity: &Activity, settings: &Settings) -> Ports {
+    fn ports_of(
+        &self,
+        product: &Product,
+        node: &str,
+        activity: &Activity,
+        settings: &ContainerSettings,
+    ) -> Ports {
         let listens = |port: &u16| activity.listening.contains(port);
         let numbers =
             |names| Vec::from_iter(settings.values(names).iter().filter_map(|it| it.parse::<u16>().ok()));
         let mut found = product.ports_in(activity, &numbers(product.port_settings));
         if self.is_entrance(node) {
-            let usual = [product.port].into_iter().chain(PROXY_PORTS).find(listens);
+            let of_proxies = Product::all().flat_map(|it| it.proxies.ports).copied();
+            let usual = [product.port].into_iter().chain(of_proxies).chain([HAPROXY_PORT]).find(listens);
             found = Ports { server: usual.or(activity.listening.first().copied()), sentinel: None };
         } else if found.server.is_some() && settings.is_on(&["tls-cluster", "tls-replication"]) {
             // Such servers announce this port.

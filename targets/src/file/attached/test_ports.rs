@@ -5,20 +5,17 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio_postgres::error::SqlState;
-
-use super::logins::{self, Options, value_of};
-use super::products::{Product, target_for};
-use super::settings::Settings;
-use super::{AttachedTarget, companions};
+use super::products::product_of;
+use super::{AttachedTarget, companions, logins};
 use crate::adapter::attachment::{Activity, Unready};
 use crate::adapter::service::Role;
+use crate::clients::product::Product;
+use crate::clients::product::login::{Options, value_of};
+use crate::clients::product::settings::ContainerSettings;
 use crate::io::transport;
 use crate::types::{Access, Kind, NodeAddress, TargetOptions};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
-const STILL_LOADING: &[u8] = b"-LOADING";
 
 /// Where a container serves.
 pub(super) struct TestPort {
@@ -34,15 +31,16 @@ impl AttachedTarget {
     /// Returns the ports that are open, and the first node that should have one and has none.
     pub(super) fn find_test_ports(
         &self,
-        running: &[(&NodeAddress, &Activity, Arc<Settings>)],
+        running: &[(&NodeAddress, &Activity, Arc<ContainerSettings>)],
     ) -> (TestPorts, Option<Unready>) {
         let mut found = TestPorts::new();
         let mut missing = None;
         for (node, activity, settings) in running {
             let service = self.service_of(&node.name).filter(|service| !companions::is_setup_step(service));
             let Some(service) = service else { continue };
-            let protocol = target_for(service);
-            let usual = protocol.and_then(Product::of).map(|product| product.port);
+            let product = product_of(service);
+            let protocol = product.map(|product| product.protocol);
+            let usual = product.map(|product| product.port);
             let undeclared = activity.listening.first().filter(|_| service.ports.is_empty());
             let mut candidates = usual.iter().chain(&service.ports).chain(undeclared);
             let open = candidates.find(|port| activity.listening.contains(port));
@@ -57,7 +55,7 @@ impl AttachedTarget {
             }
             let Some(port) = open else { continue };
             let logins =
-                protocol.map(|it| logins::candidates(it, &[settings], &[], &TargetOptions::default()));
+                product.map(|it| logins::candidates(it, &[settings], &[], &TargetOptions::default()));
             let login = logins.into_iter().flatten().next().unwrap_or_default();
             let address = std::net::SocketAddr::new(node.client, *port).to_string();
             found.insert(node.name.to_string(), TestPort { address, protocol, login });
@@ -76,7 +74,9 @@ impl AttachedTarget {
         let value = |name: &str| value_of(login, name).map(str::to_owned);
         let alike = self.test_ports.get()?.values().filter(|port| port.protocol == *protocol);
         Some(Access {
-            kind: (*protocol == Some("redis")).then_some(Kind::Redis),
+            kind: protocol
+                .and_then(|it| Product::of(it)?.driver.endpoints)
+                .filter(|kind| *kind == Kind::Redis),
             // Several servers may announce each other.
             is_sharded: alike.count() > 1,
             protocol: *protocol,
@@ -97,31 +97,11 @@ impl TestPort {
         }
     }
 
-    /// Redis and PostgreSQL accept connections while they recover. Any other answer, such as a refused login, is
-    /// that of a server which is ready.
     async fn is_loading(&self) -> io::Result<bool> {
-        let mut stream = transport::connect(&self.address).await?;
-        let user = value_of(&self.login, "user");
-        let password = value_of(&self.login, "password");
-        match self.protocol {
-            Some("postgres") => {
-                let mut config = tokio_postgres::Config::new();
-                config.user(user.unwrap_or("postgres")).password(password.unwrap_or_default());
-                config.dbname(value_of(&self.login, "database").unwrap_or("postgres"));
-                let refusal = config.connect_raw(stream, tokio_postgres::NoTls).await.err();
-                Ok(refusal.is_some_and(|error| error.code() == Some(&SqlState::CANNOT_CONNECT_NOW)))
-            }
-            Some("redis") => {
-                let words = Vec::from_iter(["AUTH"].into_iter().chain(user).chain(password));
-                let bulks = Vec::from_iter(words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())));
-                let login = password.map(|_| format!("*{}\r\n{}", words.len(), bulks.concat()));
-                stream.write_all(format!("{}PING\r\nQUIT\r\n", login.unwrap_or_default()).as_bytes()).await?;
-                let mut answers = Vec::new();
-                // A server with TLS resets the connection.
-                let _ = stream.take(1024).read_to_end(&mut answers).await;
-                Ok(answers.split(|byte| *byte == b'\n').any(|line| line.starts_with(STILL_LOADING)))
-            }
-            _ => Ok(false),
+        let stream = transport::connect(&self.address).await?;
+        match self.protocol.and_then(|protocol| Product::of(protocol)?.is_loading) {
+            Some(is_loading) => is_loading(stream, &self.login).await,
+            None => Ok(false),
         }
     }
 }

@@ -11,52 +11,13 @@ use std::sync::{Mutex, PoisonError};
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
-use super::logins::{Options, options};
-use super::settings::{Settings, client_files_beside};
+use crate::clients::product::login::{Options, options};
+use crate::clients::product::settings::{ContainerSettings, client_files_beside};
+use crate::clients::product::{Product, TlsSettings};
 use crate::types::{OptionError, TargetOptions};
 
 /// The files for the options, by their contents. They exist only in memory, because one is a private key.
 static FILES: Mutex<BTreeMap<String, File>> = Mutex::new(BTreeMap::new());
-
-/// The settings and variables that name the files of a server.
-struct Names {
-    certificate: &'static [&'static str],
-    key: &'static [&'static str],
-    authority: &'static [&'static str],
-}
-
-fn names(protocol: &str) -> Option<Names> {
-    let names = |certificate, key, authority| Some(Names { certificate, key, authority });
-    match protocol {
-        "redis" => names(
-            &["tls-cert-file", "REDIS_TLS_CERT_FILE", "VALKEY_TLS_CERT_FILE", "REDIS_SENTINEL_TLS_CERT_FILE"],
-            &["tls-key-file", "REDIS_TLS_KEY_FILE", "VALKEY_TLS_KEY_FILE"],
-            &["tls-ca-cert-file", "REDIS_TLS_CA_FILE", "VALKEY_TLS_CA_FILE"],
-        ),
-        "etcd" => names(
-            &["cert-file", "ETCD_CERT_FILE"],
-            &["key-file", "ETCD_KEY_FILE"],
-            &["trusted-ca-file", "ETCD_TRUSTED_CA_FILE"],
-        ),
-        "postgres" => names(
-            &["ssl_cert_file", "POSTGRESQL_TLS_CERT_FILE"],
-            &["ssl_key_file", "POSTGRESQL_TLS_KEY_FILE"],
-            &["ssl_ca_file", "POSTGRESQL_TLS_CA_FILE"],
-        ),
-        "mongodb" => {
-            let both = &["tlsCertificateKeyFile", "certificateKeyFile", "sslPEMKeyFile", "PEMKeyFile"];
-            names(both, both, &["tlsCAFile", "sslCAFile", "CAFile"])
-        }
-        "nats" => names(&["tlscert", "cert_file"], &["tlskey", "key_file"], &["tlscacert", "ca_file"]),
-        "rabbitmq" => names(&["ssl_options.certfile"], &["ssl_options.keyfile"], &["ssl_options.cacertfile"]),
-        "consul" => names(&["cert_file"], &["key_file"], &["ca_file"]),
-        _ => None,
-    }
-}
-
-pub(super) fn is_supported(protocol: &str) -> bool {
-    names(protocol).is_some()
-}
 
 fn is_given(given: &TargetOptions, name: &str) -> bool {
     given.get(name).is_some_and(|value| !value.is_empty())
@@ -70,7 +31,11 @@ pub(super) fn check_identity(given: &TargetOptions) -> Result<(), OptionError> {
 }
 
 /// Returns the ways to connect, the simplest first. What the user has `given` replaces what is found.
-pub(super) fn candidates(protocol: &str, servers: &[&Settings], given: &TargetOptions) -> Vec<Options> {
+pub(super) fn candidates(
+    product: &Product,
+    servers: &[&ContainerSettings],
+    given: &TargetOptions,
+) -> Vec<Options> {
     let mut all = Vec::new();
     let has_files = ["tls-ca", "tls-cert"].into_iter().any(|name| is_given(given, name));
     let is_required = given.get("tls").map_or(has_files, |tls| tls == "true");
@@ -78,7 +43,7 @@ pub(super) fn candidates(protocol: &str, servers: &[&Settings], given: &TargetOp
         all.push(Options::new());
     }
     if given.get("tls") != Some("false") {
-        all.extend(names(protocol).and_then(|names| secured(&names, servers)).unwrap_or_default());
+        all.extend(product.tls.as_ref().and_then(|names| secured(names, servers)).unwrap_or_default());
     }
     if all.is_empty() {
         all.push(options(&[("tls", "true")]));
@@ -90,8 +55,8 @@ pub(super) fn candidates(protocol: &str, servers: &[&Settings], given: &TargetOp
     all
 }
 
-fn secured(names: &Names, servers: &[&Settings]) -> Option<Vec<Options>> {
-    let paths = |settings: &Settings, names| {
+fn secured(names: &TlsSettings, servers: &[&ContainerSettings]) -> Option<Vec<Options>> {
+    let paths = |settings: &ContainerSettings, names| {
         Vec::from_iter(settings.values(names).into_iter().filter(|path| settings.files.contains_key(path)))
     };
     let mut trusted = String::new();

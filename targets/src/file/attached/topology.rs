@@ -5,19 +5,15 @@
 use std::cmp::Reverse;
 
 use super::companions::{is_sentinel, is_setup_step};
-use super::products::{Product, is_proxy};
+use super::products::is_proxy;
 use super::proxies::entrance;
-use super::settings::Settings;
-use super::words;
 use crate::adapter::attachment::ServiceOutline;
+use crate::clients::product::settings::ContainerSettings;
+use crate::clients::product::{Product, Variant, words};
 
 /// Parts of the names of services that are one of several servers.
 const ROLE_WORDS: [&str; 9] =
     ["master", "primary", "replica", "slave", "secondary", "standby", "arbiter", "node", "shard"];
-/// The products in which other servers elect their primary.
-const COORDINATORS: [&str; 3] = ["etcd", "consul", "zookeeper"];
-/// Parts of the settings and images of Galera's members.
-const GALERA_MARKS: [&str; 4] = ["gcomm:", "mariadb-galera", "mariadb_galera", "xtradb-cluster"];
 
 /// A run that tests one system of a deployment with a built-in client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +35,7 @@ struct Described<'a> {
 
 impl<'a> Described<'a> {
     fn of(service: &'a ServiceOutline) -> Self {
-        let settings = Settings::of_outline(service);
+        let settings = ContainerSettings::of_outline(service);
         let others = service.files.values().flat_map(|text| words::of_text(text));
         let others = Vec::from_iter(others.chain(words::of_arguments(&service.health_check)));
         let texts = settings.texts().chain(others.iter().map(String::as_str)).chain([service.image.as_str()]);
@@ -77,16 +73,14 @@ pub(super) fn is_clustered(product: &Product, service: &ServiceOutline) -> bool 
     Described::of(service).has_any(product.cluster_marks)
 }
 
-/// Returns the built-in target that knows what the servers with these `names` promise. They speak MySQL's protocol.
-pub(super) fn kind_of_mysql(names: &[String], all: &[ServiceOutline]) -> &'static str {
-    let servers = Vec::from_iter(all.iter().filter(|it| names.contains(&it.name)));
-    if servers.iter().any(|it| Described::of(it).has_any(&GALERA_MARKS)) {
-        "galera"
-    } else if servers.iter().any(|it| it.image.contains("mariadb") || it.base_image.contains("mariadb")) {
-        "mariadb"
-    } else {
-        "mysql"
-    }
+/// Returns the built-in target that knows what the servers with these `names` promise.
+pub(super) fn variant_of(product: &Product, names: &[String], all: &[ServiceOutline]) -> &'static str {
+    let is_in = |variant: &Variant, server: &ServiceOutline| {
+        let has_image = |part: &&str| server.image.contains(part) || server.base_image.contains(part);
+        variant.images.iter().any(has_image) || Described::of(server).has_any(variant.marks)
+    };
+    let is_used = |variant: &&Variant| all.iter().any(|it| names.contains(&it.name) && is_in(variant, it));
+    product.variants.iter().find(is_used).map_or(product.protocol, |variant| variant.target)
 }
 
 /// Divides the services with these `names` into systems. Each has the names of its servers and Sentinels.
@@ -153,7 +147,7 @@ pub(super) fn coordinators(names: &[String], all: &[ServiceOutline]) -> Vec<Stri
     let is_patroni =
         |it: &Described<'_>| it.has_any(&["patroni", "spilo"]) || it.service.name.contains("patroni");
     let mut needed = Vec::new();
-    for product in COORDINATORS.into_iter().filter_map(Product::of) {
+    for product in Product::all().filter(|product| product.is_coordinator) {
         let members = servers_of(product, all);
         let is_used = |member: &ServiceOutline| {
             let users = servers.iter().filter(|it| !product.is_in(it.service));
@@ -177,8 +171,8 @@ pub fn suggested_runs(all: &[ServiceOutline]) -> Vec<SuggestedRun> {
             let others = all.iter().filter(|it| super::target_for(it).is_some() && !product.is_in(it));
             let others = Vec::from_iter(others.map(|it| it.name.clone()));
             let is_auxiliary = coordinators(&others, all).iter().any(|name| names.contains(name));
-            let stores_nothing = product.protocol == "nats"
-                && !members.iter().any(|it| Described::of(it).has_any(&["jetstream", "-js"]));
+            let stores_nothing = !product.storage_marks.is_empty()
+                && !members.iter().any(|it| Described::of(it).has_any(product.storage_marks));
             let nodes: usize = members.iter().map(|it| it.nodes.len()).sum();
             let services = if systems.len() > 1 { names.clone() } else { Vec::new() };
             let to_member = |proxy| {
@@ -188,7 +182,7 @@ pub fn suggested_runs(all: &[ServiceOutline]) -> Vec<SuggestedRun> {
             };
             let proxies = all.iter().filter_map(to_member).collect();
             let position = all.iter().position(|it| names.contains(&it.name));
-            let rank = (stores_nothing, is_auxiliary, Reverse(nodes), position);
+            let rank = (stores_nothing, is_auxiliary, Reverse(nodes), position, product.precedence);
             ranked.push((rank, SuggestedRun { target: product.protocol, services, proxies }));
         }
     }

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use model::deployment::{Container, Deployment, ReportedServer};
-use targets::internal::attached::{ServiceOutline, target_for};
+use targets::internal::attached::{ServiceOutline, UsualClient, target_for, usual_client};
 use targets::internal::secret_in;
 
 use super::platform::{Inspected, Inventory, Member};
-use super::usual_clients::{UsualClient, usual_client};
 
 /// The run begins without the settings of a server that takes longer.
 const SERVER_LIMIT: Duration = Duration::from_secs(15);
@@ -37,7 +36,8 @@ async fn ask_server(
     let Container { node, image, command, .. } = container;
     let outline =
         ServiceOutline { image: image.clone(), command: command.clone(), ..ServiceOutline::default() };
-    let usual = usual_client(target_for(&outline)?)?;
+    let protocol = target_for(&outline)?;
+    let usual = usual_client(protocol)?;
     let variable = usual.password_variable(command);
     for client in usual.commands(command) {
         let ask = async |arguments: &[&str]| {
@@ -52,16 +52,16 @@ async fn ask_server(
             answer.extend(ask(arguments).await);
         }
         let writes_any_key = field(&answer, "cluster_enabled") != Some("1");
-        return Some(server(usual, &answer, if writes_any_key { client } else { Vec::new() }));
+        return Some(server(protocol, usual, &answer, if writes_any_key { client } else { Vec::new() }));
     }
     None
 }
 
-fn server(usual: &UsualClient, answer: &str, client: Vec<String>) -> ReportedServer {
+fn server(protocol: &str, usual: &UsualClient, answer: &str, client: Vec<String>) -> ReportedServer {
     let version = |(name, product): &(&str, &str)| {
         Some(format!("{product} {:.MAX_VERSION_CHARS$}", field(answer, name)?))
     };
-    let reported = ReportedServer::new(usual.protocol, |name| field(answer, name));
+    let reported = ReportedServer::new(protocol, |name| field(answer, name));
     ReportedServer { version: usual.versions.iter().find_map(version), client, ..reported }
 }
 
@@ -96,7 +96,7 @@ mod tests {
             ),
             ("mysql", "sync_binlog\t0\nversion_comment\ta\nversion\t8.4.0\n", "MySQL 8.4.0", "sync_binlog=0"),
         ] {
-            let found = server(usual_client(protocol).unwrap(), answer, Vec::new());
+            let found = server(protocol, usual_client(protocol).unwrap(), answer, Vec::new());
             assert_eq!(found.version.as_deref(), Some(version));
             let spelled = found.settings.iter().map(|(name, value)| format!("{name}={value}"));
             assert_eq!(Vec::from_iter(spelled).join(" "), settings);

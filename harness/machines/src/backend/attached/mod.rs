@@ -10,7 +10,7 @@
 //! | `member_log` | the output of a member, and where that of its latest start begins |
 //! | `prerequisites` | the order in which containers start again |
 //! | `router` | the way of the clients to the members |
-//! | `inventory`, `usual_clients` | what a member runs; the clients in its image, which know its settings |
+//! | `inventory` | what a member runs, and the settings that the client in its image reports |
 //! | `compose` | reads a project, and starts a private copy |
 //! | `engine` | the containers of a Docker engine |
 //! | `pods` | the pods of a cluster |
@@ -32,7 +32,7 @@
 //! | Verifying them where a network policy blocks the probes | `harness/machines/src/backend/agent_links/{connections,changing/policy}.rs` |
 //! | Starting a sidecar again, and its security settings | `sidecar.rs`, and `security.rs` in `engine/` and `pods/` |
 //! | Connecting clients to a node, directly or through its agent | `router.rs`, `targets/src/io/route.rs` |
-//! | Recording images, commands, volumes and settings | `{inventory,usual_clients}.rs`, `harness/src/engine/run/inventory.rs` |
+//! | Recording images, commands, volumes and settings | `inventory.rs`, `targets/src/clients/product/usual_client.rs`, `harness/src/engine/run/inventory.rs` |
 //! | The fault that a title names, and the advice for the deployment's owner | `results/src/account/explanation/{blame,deployment}.rs` |
 //! | Finding the project of a stored case, and a finding's steps without Stormglass | `harness/src/drivers/suite/home.rs`, `harness/src/drivers/hunt/plain_steps/` |
 //! | Consent, and the limits on faults where containers have other users | `harness/src/engine/plan/{consent,faults/containers}.rs`, `harness/src/faults/runner/turns.rs` |
@@ -50,7 +50,6 @@ mod pods;
 mod prerequisites;
 mod router;
 mod sidecar;
-mod usual_clients;
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -82,7 +81,6 @@ use platform::{Platform, Started};
 pub use pods::Pods;
 use prerequisites::Prerequisites;
 use router::MemberRouter;
-pub use usual_clients::{UsualClient, usual_client};
 
 /// What the user has pointed at.
 #[derive(Clone)]

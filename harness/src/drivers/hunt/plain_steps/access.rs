@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use machines::backend::attached::usual_client;
 use results::internal::{Container, Deployment};
 use results::nemesis::NemesisLog;
-use targets::internal::attached::{HttpRequest, SampleRequests};
+use targets::internal::attached::{HttpRequest, SampleRequests, usual_client};
 
 use super::place::{Place, name};
 use super::{PlainFault, first_primary, has_client};

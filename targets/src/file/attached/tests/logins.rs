@@ -1,13 +1,14 @@
 //! The logins and secrets in settings.
 
 use super::super::secrets::Collector;
-use super::super::settings::Settings;
 use super::super::{logins, tls};
 use super::*;
 use crate::TargetOptions;
+use crate::clients::product::login;
+use crate::clients::product::settings::ContainerSettings;
 
 fn given(options: &[(&str, &str)]) -> TargetOptions {
-    TargetOptions { options: logins::options(options), ..TargetOptions::default() }
+    TargetOptions { options: login::options(options), ..TargetOptions::default() }
 }
 
 /// Returns each login as `name=value` words.
@@ -17,8 +18,13 @@ fn tried(
     others: &[ServiceOutline],
     given: &TargetOptions,
 ) -> Vec<String> {
-    let others = Vec::from_iter(others.iter().map(Settings::of_outline));
-    let all = logins::candidates(protocol, &[&Settings::of_outline(server)], &others, given);
+    let others = Vec::from_iter(others.iter().map(ContainerSettings::of_outline));
+    let all = logins::candidates(
+        Product::of(protocol).unwrap(),
+        &[&ContainerSettings::of_outline(server)],
+        &others,
+        given,
+    );
     let words = |login: &Options| {
         Vec::from_iter(login.iter().map(|(name, value)| format!("{name}={value}"))).join(" ")
     };
@@ -129,15 +135,18 @@ fn tls_follows_plain_text_and_trusts_the_files_of_the_server() {
     for (path, text) in [("/t/db.crt", "own"), ("/t/db.key", "PRIVATE KEY"), ("/t/ca.crt", "authority")] {
         server = with_file(path, text, server);
     }
-    let settings = Settings::of_outline(&server);
-    let ways = tls::candidates("redis", &[&settings], &given(&[]));
+    let settings = ContainerSettings::of_outline(&server);
+    let ways = tls::candidates(Product::of("redis").unwrap(), &[&settings], &given(&[]));
     let contents = |way: usize, name| {
-        logins::value_of(&ways[way], name).map(|path| std::fs::read_to_string(path).unwrap())
+        login::value_of(&ways[way], name).map(|path| std::fs::read_to_string(path).unwrap())
     };
     assert_eq!(ways.iter().map(Vec::len).collect::<Vec<_>>(), [0, 2, 4]);
     assert_eq!(contents(1, "tls-ca").unwrap(), "authority\nown\n");
     assert_eq!(contents(2, "tls-key").unwrap(), "PRIVATE KEY");
-    assert_eq!(tls::candidates("redis", &[&settings], &given(&[("tls", "false")])), [Options::new()]);
+    assert_eq!(
+        tls::candidates(Product::of("redis").unwrap(), &[&settings], &given(&[("tls", "false")])),
+        [Options::new()]
+    );
 }
 
 #[test]
@@ -158,9 +167,11 @@ fn secrets_are_found_in_every_setting_and_told_from_ordinary_words() {
 
 #[test]
 fn a_given_file_for_tls_is_never_ignored() {
-    let settings = Settings::of_outline(&service("db", "", ""));
-    let ways = |options: &[(&str, &str)]| tls::candidates("postgres", &[&settings], &given(options));
-    assert_eq!(ways(&[("tls-ca", "ca.crt")]), [logins::options(&[("tls", "true")])]);
+    let settings = ContainerSettings::of_outline(&service("db", "", ""));
+    let ways = |options: &[(&str, &str)]| {
+        tls::candidates(Product::of("postgres").unwrap(), &[&settings], &given(options))
+    };
+    assert_eq!(ways(&[("tls-ca", "ca.crt")]), [login::options(&[("tls", "true")])]);
     assert_eq!(ways(&[("tls", "true")]), [Options::new()]);
     assert!(tls::check_identity(&given(&[("tls-cert", "a.crt")])).is_err());
     assert!(tls::check_identity(&given(&[("tls-cert", "a.crt"), ("tls-key", "a.key")])).is_ok());

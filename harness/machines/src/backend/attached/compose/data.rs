@@ -9,19 +9,12 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
+use targets::internal::attached::{DataSign, data_signs};
 
 use super::binds::{is_copyable, is_written, source_of};
 use super::entries;
 use crate::backend::kubectl::{list, text};
 
-/// A directory with one of these belongs to PostgreSQL, MySQL, MongoDB or Consul, which want it whole or empty.
-const STORE_MARKERS: [&str; 4] = ["PG_VERSION", "ibdata1", "WiredTiger", "raft/raft.db"];
-/// The directories that Redis, etcd, ZooKeeper, NATS and RabbitMQ create, each with an entry that confirms it.
-const STORE_DIRS: [(&str, &str); 5] =
-    [("appendonlydir", ""), ("member", "wal"), ("version-2", ""), ("jetstream", "$G"), ("mnesia", "")];
-const REDIS_ENDINGS: [&str; 2] = [".rdb", ".aof"];
-/// The last line of the file in which Redis Cluster keeps its state, under any name.
-const REDIS_CLUSTER_LINE: &str = "vars currentEpoch ";
 const MAX_CLUSTER_FILE_BYTES: u64 = 1 << 20;
 const SQLITE_EXTENSIONS: [&str; 3] = ["db", "sqlite", "sqlite3"];
 const SQLITE_COMPANIONS: [&str; 3] = ["-wal", "-shm", "-journal"];
@@ -136,10 +129,11 @@ fn is_for_data(service: &Json, mount: &Json) -> bool {
     }
     let is_data_word = |word: String| ends_in_data(&word) || DATA_WORDS.contains(&word.as_str());
     let is_below_root = DATA_ROOTS.iter().any(|root| target.starts_with(root));
-    let is_of_postgres = Path::new(text(&service["environment"]["PGDATA"])) == target;
+    let names_target = |variable: &str| Path::new(text(&service["environment"][variable])) == target;
+    let is_named = data_signs().any(|sign| matches!(sign, DataSign::Variable(name) if names_target(name)));
     // Directories named `db` or `database` usually have a project's schema, so a source needs a plainer word.
     let has_data_source = words(last_part(&source)).any(|word| ends_in_data(&word));
-    is_below_root || is_of_postgres || has_data_source || words(last_part(target)).any(is_data_word)
+    is_below_root || is_named || has_data_source || words(last_part(target)).any(is_data_word)
 }
 
 fn is_sqlite(path: &Path) -> bool {
@@ -158,9 +152,10 @@ fn is_sqlite(path: &Path) -> bool {
 fn is_cluster_state(path: &Path, found: &Metadata) -> bool {
     let may_be =
         last_part(path).ends_with(".conf") && found.is_file() && found.len() <= MAX_CLUSTER_FILE_BYTES;
-    may_be
-        && std::fs::read_to_string(path)
-            .is_ok_and(|text| text.lines().any(|line| line.starts_with(REDIS_CLUSTER_LINE)))
+    let is_state = |line: &str| {
+        data_signs().any(|sign| matches!(sign, DataSign::StateLine(start) if line.starts_with(start)))
+    };
+    may_be && std::fs::read_to_string(path).is_ok_and(|text| text.lines().any(is_state))
 }
 
 fn is_setting(name: &str) -> bool {
@@ -232,7 +227,7 @@ impl Sieve {
         if !found.is_dir() {
             let is_database = is_sqlite(path);
             let is_data = is_database
-                || REDIS_ENDINGS.iter().any(|ending| name.ends_with(ending))
+                || data_signs().any(|sign| matches!(sign, DataSign::Ending(ending) if name.ends_with(ending)))
                 || is_cluster_state(path, found)
                 // What only the server may read is the server's.
                 || matches!(outer, Zone::Data { .. }) && !(is_setting(name) && found.is_file() && File::open(path).is_ok());
@@ -250,8 +245,12 @@ impl Sieve {
             Zone::Data { depth } => Zone::Data { depth: depth + 1 },
             other => other,
         });
-        let is_store_dir = STORE_DIRS.iter().any(|(dir, entry)| name == *dir && path.join(entry).exists());
-        let is_store = STORE_MARKERS.iter().any(|marker| path.join(marker).is_file());
+        let is_store_dir = data_signs().any(|sign| match sign {
+            DataSign::Directory { name: dir, entry } => name == dir && path.join(entry).exists(),
+            _ => false,
+        });
+        let is_store =
+            data_signs().any(|sign| matches!(sign, DataSign::Marker(file) if path.join(file).is_file()));
         let fate = match zone {
             _ if is_store && leads_to_mount() => return (Fate::Kept, Zone::Store),
             _ if is_store => Fate::Emptied,

@@ -2,7 +2,8 @@
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | `api`, `encoding`, `errors` | etcd's methods, messages and errors |
+//! | `product` | its images, logins and `etcdctl` |
+//! | `definite`, `api`, `encoding`, `errors` | etcd's methods, messages and errors |
 //! | `modes`, `transport`, `grpc` | the two interfaces |
 //! | `session`, `login` | authenticated calls, on which all modules below build |
 //! | `operations`, `txn`, `watch` | the data workloads |
@@ -11,6 +12,7 @@
 //! | [`members`], `drills` | membership changes and maintenance as faults |
 
 mod api;
+mod definite;
 mod digest;
 mod drills;
 mod encoding;
@@ -23,6 +25,7 @@ mod login;
 pub mod members;
 mod modes;
 mod operations;
+pub(super) mod product;
 mod services;
 mod session;
 mod transport;

@@ -1,6 +1,8 @@
 //! A client for MongoDB: a single server, a replica set, or the routers of a sharded cluster.
 
+mod definite;
 mod login;
+pub(super) mod product;
 mod session;
 mod wire;
 
@@ -21,7 +23,7 @@ use login::Login;
 use session::{MongoSession, Place};
 use wire::{checked, exchange, number};
 
-pub(crate) const DRIVER: Driver = Driver {
+const DRIVER: Driver = Driver {
     name: "mongodb",
     capabilities: &[
         Capability::Set,

@@ -1,8 +1,11 @@
 //! A client for PostgreSQL and compatible servers.
 
 mod connector;
+pub(crate) mod definite;
+mod describe;
 mod drills;
 pub mod lock;
+pub(super) mod product;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +30,7 @@ use crate::types::{NodeStatus, ServerInfo};
 use connector::Connector;
 use lock::RowLock;
 
-pub(crate) const DRIVER: Driver = Driver {
+const DRIVER: Driver = Driver {
     name: "postgres",
     capabilities: &[
         Capability::Registers,

@@ -3,7 +3,9 @@
 //! A server answers reads from its local state, which may be stale unless the client calls `sync` first.
 //! See <https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html>.
 
+mod describe;
 pub mod lock;
+pub(super) mod product;
 mod wire;
 
 use std::sync::Arc;
@@ -24,7 +26,7 @@ use crate::types::{NodeStatus, ServerInfo};
 use lock::ZooKeeperLock;
 use wire::{Code, CreateMode, Node, Session};
 
-pub(crate) const DRIVER: Driver = Driver {
+const DRIVER: Driver = Driver {
     name: "zookeeper",
     capabilities: &[
         Capability::Registers,
@@ -75,7 +77,7 @@ impl Protocol for ZooKeeper {
     }
 
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
-        super::describe::zookeeper(&srvr(address).await.ok()?)
+        describe::server(&srvr(address).await.ok()?)
     }
 
     /// Runs the `srvr` command. The epoch is the upper 32 bits of the last zxid.

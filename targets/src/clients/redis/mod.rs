@@ -6,9 +6,12 @@ mod cleanup;
 mod connection;
 mod consumer;
 mod data;
+mod definite;
+mod describe;
 pub(crate) mod drills;
 pub(crate) mod keys;
 pub(crate) mod lock;
+pub(crate) mod product;
 mod queue;
 mod redirect;
 pub(crate) mod shards;
@@ -21,7 +24,6 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use workloads::{Action, Capability, Op};
 
-use super::describe::{redis_hello, redis_info};
 use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::error::ClientError;
 use super::protocol::{Connection, Protocol};
@@ -31,6 +33,7 @@ use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::{Kind, NodeStatus, ServerInfo};
 pub(crate) use connection::{Dialer, Info, RespConnection, field, is_withheld, unexpected};
 use data::RedisConnection;
+use describe::{redis_hello, redis_info};
 pub(crate) use redirect::Redirect;
 
 /// The error of a client that needs a primary and reached a replica.

@@ -1,6 +1,8 @@
 //! A client for Consul's key-value store. Each register and each set element is a key.
 
+mod definite;
 mod lock;
+pub(super) mod product;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +13,6 @@ use checkers::Value;
 use serde_json::{Value as Json, json};
 use workloads::Capability;
 
-use super::definite::CONSUL;
 use super::driver::{ANY_OR_PRIMARY, Driver, Security, one_of};
 use super::error::ClientError;
 use super::lock_service::LockService;
@@ -20,8 +21,9 @@ use super::standing::{Part, Rebuff, Standing};
 use super::store::{Request, from_text, plain, to_text};
 use super::web::{HttpRequest, WebConnection};
 use crate::types::{NodeStatus, ServerInfo};
+use definite::ERRORS;
 
-pub(crate) const DRIVER: Driver = Driver {
+const DRIVER: Driver = Driver {
     name: "consul",
     capabilities: &[
         Capability::Registers,
@@ -190,7 +192,7 @@ impl ConsulConnection {
                 let reason = response.body.trim();
                 // Each server that forwards the request adds this prefix.
                 let cause = reason.trim_start_matches("rpc error making call: ");
-                Err(ClientError::classify(CONSUL, cause, format!("HTTP {}: {reason}", response.status)))
+                Err(ClientError::classify(ERRORS, cause, format!("HTTP {}: {reason}", response.status)))
             }
         }
     }

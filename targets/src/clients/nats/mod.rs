@@ -4,8 +4,10 @@
 //! a log has a subject of its own.
 
 mod absence;
+mod definite;
 mod digest;
 pub(crate) mod members;
+pub(super) mod product;
 mod wire;
 
 use std::sync::Arc;
@@ -18,7 +20,7 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout};
 use workloads::{Action, Capability, Op};
 
-use super::definite::{ErrorClass, NATS};
+use super::definite::ErrorClass;
 use super::driver::{Driver, Security, Settings, one_of};
 use super::error::ClientError;
 use super::protocol::{Connection, Protocol};
@@ -26,6 +28,7 @@ use super::standing::{Part, Rebuff, Standing};
 use super::store::{Request, from_text, plain, to_text};
 use crate::types::{NodeStatus, ServerInfo};
 use absence::Absence;
+use definite::ERRORS;
 use wire::Wire;
 
 pub(crate) const DRIVER: Driver = Driver {
@@ -202,7 +205,7 @@ fn checked(answer: Json) -> Result<Json, ClientError> {
         return Ok(answer);
     }
     let code = error["err_code"].as_i64().unwrap_or_default();
-    let error = ClientError::numbered(NATS, code, error["description"].as_str().unwrap_or_default());
+    let error = ClientError::numbered(ERRORS, code, error["description"].as_str().unwrap_or_default());
     // Another client has written since the expected sequence number.
     Err(error.contention_if(matches!(code, 10071 | 10164)))
 }

@@ -10,12 +10,12 @@ const MAX_DEPTH: usize = 3;
 const SEPARATORS: &str = ",;{}[]";
 
 /// Returns the words of a text. A word with spaces is followed by its own words.
-pub(super) fn of_text(text: &str) -> Vec<String> {
+pub(crate) fn of_text(text: &str) -> Vec<String> {
     nested(text.lines().flat_map(of_line), MAX_DEPTH)
 }
 
 /// The same for the arguments of a program.
-pub(super) fn of_arguments(arguments: &[String]) -> Vec<String> {
+pub(crate) fn of_arguments(arguments: &[String]) -> Vec<String> {
     nested(arguments.iter().cloned(), MAX_DEPTH)
 }
 
@@ -71,13 +71,13 @@ fn substitution(chars: &mut Peekable<Chars<'_>>) -> String {
 }
 
 /// What a `$` refers to.
-pub(super) enum Substitution<'a> {
+pub(crate) enum Substitution<'a> {
     Variable { name: &'a str, default: Option<&'a str> },
     File(&'a str),
 }
 
 /// Replaces what a shell or Kubernetes would replace in a word. Returns `None` if a value is unknown.
-pub(super) fn expand(
+pub(crate) fn expand(
     word: &str,
     mut value_of: impl FnMut(Substitution<'_>) -> Option<String>,
 ) -> Option<String> {
@@ -105,7 +105,7 @@ pub(super) fn expand(
 }
 
 /// Returns the value if `words` begin with a setting of this name, as in `--name value`, `name=value` or `name: value`.
-pub(super) fn value_at<'a>(words: &'a [String], name: &str) -> Option<&'a str> {
+pub(crate) fn value_at<'a>(words: &'a [String], name: &str) -> Option<&'a str> {
     let (first, others) = words.split_first()?;
     let (key, rest) = first.trim_start_matches('-').split_at_checked(name.len())?;
     if !key.eq_ignore_ascii_case(name) {

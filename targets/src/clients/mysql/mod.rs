@@ -1,5 +1,9 @@
 //! A client for MySQL, MariaDB and Galera.
 
+mod definite;
+mod describe;
+pub(super) mod product;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,7 +13,6 @@ use mysql_async::{Conn, Error, OptsBuilder, Params, Row};
 use workloads::{Capability, Op};
 
 use super::address::host_and_port;
-use super::definite::MYSQL;
 use super::driver::{ANY_OR_PRIMARY, Driver, Settings, USUAL_NAME};
 use super::error::ClientError;
 use super::interactive::{self, Interactive};
@@ -18,8 +21,9 @@ use super::redis::IS_REPLICA;
 use super::sql::{self, Dialect, Sql, SqlError, SqlSession};
 use super::standing::{Part, Rebuff, Standing};
 use crate::types::{NodeStatus, ServerInfo};
+use definite::ERRORS;
 
-pub(crate) const DRIVER: Driver = Driver {
+const DRIVER: Driver = Driver {
     name: "mysql",
     capabilities: &[
         Capability::Transactions,
@@ -43,7 +47,7 @@ pub(crate) const DRIVER: Driver = Driver {
 };
 
 /// The same for servers that may be a source and its replicas.
-pub(crate) const WITH_ROLES: Driver = Driver {
+const WITH_ROLES: Driver = Driver {
     reports_primary: true,
     build: |settings| {
         let roles = if settings.reads == "primary" { Roles::Followed } else { Roles::Reported };
@@ -296,7 +300,7 @@ impl Protocol for MySql {
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
         let mut connection = self.dial(address).await.ok()?;
         let version = text(connection.query_first("SELECT version()").await.ok()??, 0)?;
-        let server = super::describe::mysql(&version);
+        let server = describe::server(&version);
         Some(ServerInfo { role: galera_state(&mut connection).await.ok()?, ..server })
     }
 
@@ -412,7 +416,7 @@ fn rebuff(error: Error) -> Rebuff {
 
 fn client_error(error: Error) -> ClientError {
     match error {
-        Error::Server(error) => ClientError::numbered(MYSQL, error.code.into(), &error.message)
+        Error::Server(error) => ClientError::numbered(ERRORS, error.code.into(), &error.message)
             .contention_if([ROW_CHANGED, DEADLOCK].contains(&error.code)),
         Error::Io(error) => ClientError::unanswered(error),
         other => ClientError::unanswered(other),

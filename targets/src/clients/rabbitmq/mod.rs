@@ -1,5 +1,7 @@
 //! A RabbitMQ client for one durable queue, with persistent messages and publisher confirms.
 
+mod definite;
+pub(super) mod product;
 mod wire;
 
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use super::store::{Request, from_text, to_text};
 use crate::types::{NodeStatus, ServerInfo};
 use wire::{Arguments, Channel, Login, Method};
 
-pub(crate) const DRIVER: Driver = Driver {
+const DRIVER: Driver = Driver {
     name: "rabbitmq",
     capabilities: &[Capability::Queue],
     fields: &["user", "password", "vhost", "queue", "ack"],

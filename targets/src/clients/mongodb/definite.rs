@@ -1,0 +1,31 @@
+//! Which errors of MongoDB prove that a request had no effect.
+
+use crate::clients::definite::ErrorClass::{Doubtful, NotHere, Refused};
+use crate::clients::definite::ErrorTable;
+
+/// MongoDB's error codes, outside `writeConcernError`.
+pub(super) const ERRORS: ErrorTable = ErrorTable::new(&[
+    // The member is not the primary, or is not ready.
+    ("10107:", NotHere),
+    ("13435:", NotHere),
+    ("13436:", NotHere),
+    ("94:", NotHere),
+    ("134:", NotHere),
+    // The transaction or the write was aborted: a lock timeout, a write conflict, an unavailable snapshot, an
+    // unknown transaction, and two inserts of one key.
+    ("24:", Refused),
+    ("112:", Refused),
+    ("246:", Refused),
+    ("251:", Refused),
+    ("11000:", Refused),
+    // No permission.
+    ("13:", Refused),
+    // A timeout, a shutdown or a change of the primary during the operation.
+    ("50:", Doubtful),
+    ("64:", Doubtful),
+    ("91:", Doubtful),
+    ("189:", Doubtful),
+    ("262:", Doubtful),
+    ("11600:", Doubtful),
+    ("11602:", Doubtful),
+]);
