@@ -15,7 +15,7 @@ use crate::clients::driver::{ANY_OR_PRIMARY, Driver, Settings};
 use crate::clients::product::Product;
 use crate::clients::protocol::Protocol;
 use crate::clients::store_client::Route;
-use crate::types::{Access, Kind};
+use crate::types::{Access, DatabaseNames, Kind};
 
 /// The parsed `[client]` table.
 #[derive(Debug)]
@@ -369,7 +369,10 @@ impl ClientDefinition {
             user: field("user")?,
             password: field("password")?,
             protocol: self.driver().map(|driver| driver.name),
-            database_name: field("database")?.or(field("vhost")?),
+            database_name: Some(DatabaseNames {
+                of_data: field("database")?.or(field("vhost")?),
+                of_user: field("auth_database")?,
+            }),
             ..Access::default()
         })
     }

@@ -29,8 +29,16 @@ pub struct Access {
     pub(crate) roles: Option<serde_json::Value>,
     /// The name of the built-in protocol that the servers speak, if that is known.
     pub(crate) protocol: Option<&'static str>,
-    /// The database or virtual host of that protocol.
-    pub(crate) database_name: Option<String>,
+    /// The databases of that protocol.
+    pub(crate) database_name: Option<DatabaseNames>,
+}
+
+#[derive(Clone)]
+pub(crate) struct DatabaseNames {
+    /// The database or virtual host with the data.
+    pub(crate) of_data: Option<String>,
+    /// The database that has the user.
+    pub(crate) of_user: Option<String>,
 }
 
 #[derive(Clone, Serialize)]

@@ -34,7 +34,7 @@ mod stage;
 pub(crate) mod unsandboxed;
 
 pub use access::{Access, Announcements};
-pub(crate) use access::{SentinelAccess, TlsFiles};
+pub(crate) use access::{DatabaseNames, SentinelAccess, TlsFiles};
 pub use availability::{Availability, LatencyLimit};
 pub use catalogue::{Bug, Failpoint};
 pub use changed_setting::ChangedSetting;

@@ -16,6 +16,7 @@ use crate::clients::error::ClientError;
 use crate::clients::socket::Socket;
 use crate::clients::standing::Rebuff;
 
+pub(super) const USUAL_AUTH_DATABASE: &str = "admin";
 const SHA_256: &str = "SCRAM-SHA-256";
 const AUTHENTICATION_FAILED: i64 = 18;
 
@@ -40,7 +41,7 @@ impl Login {
         Some(Login {
             user: settings.get("user").filter(|user| !user.is_empty())?,
             password: settings.get("password").unwrap_or_default(),
-            database: settings.get("auth_database").unwrap_or_else(|| "admin".to_owned()),
+            database: settings.get("auth_database").unwrap_or_else(|| USUAL_AUTH_DATABASE.to_owned()),
         })
     }
 

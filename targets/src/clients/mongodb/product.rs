@@ -1,11 +1,14 @@
 //! The descriptor of MongoDB.
 
 use super::DRIVER;
+use super::login::USUAL_AUTH_DATABASE;
 use crate::clients::product::data::DataSign;
 use crate::clients::product::login::{Options, Variables, in_variables, options, variables, with};
 use crate::clients::product::settings::ContainerSettings;
 use crate::clients::product::shape::{ClientChanges, FoundServers, Shape};
 use crate::clients::product::{PasswordFlag, Product, Proxies, TlsSettings};
+use crate::types::Access;
+use crate::types::masking::url_encode;
 
 pub(in crate::clients) static PRODUCT: Product = Product {
     images: &[
@@ -37,8 +40,8 @@ pub(in crate::clients) static PRODUCT: Product = Product {
         authority: &["tlsCAFile", "sslCAFile", "CAFile"],
     }),
     url_options,
-    url: Some(|access, address| access.login_url("mongodb", address, None)),
-    own_fields: &["election_timeout_ms"],
+    url: Some(url),
+    own_fields: &["database", "election_timeout_ms"],
     client_changes,
     found_options,
     found_fields: &[("auth_database", "database that has the user; by default, admin")],
@@ -69,6 +72,23 @@ fn logins(settings: &ContainerSettings) -> Vec<Options> {
     let users = in_variables(USERS, settings).into_iter();
     let users = users.map(|login| with(with(login, "database", &database), "auth-database", &database));
     in_variables(ROOT_USERS, settings).into_iter().chain(users).collect()
+}
+
+fn url(access: &Access, address: &str) -> String {
+    let mut url = access.login_url("mongodb", address, None);
+    // Older drivers require a slash between the address and the options.
+    if url.ends_with(address) {
+        url.push('/');
+    }
+    // A driver would otherwise connect to the addresses that the replica set announces, and bypass the proxy.
+    url.push_str("?directConnection=true");
+    if access.user.as_deref().is_some_and(|user| !user.is_empty()) {
+        // By default, a driver looks for the user in the database of the path.
+        let source = access.database_name.as_ref().and_then(|names| names.of_user.as_deref());
+        url.push_str("&authSource=");
+        url.push_str(&url_encode(source.filter(|name| !name.is_empty()).unwrap_or(USUAL_AUTH_DATABASE)));
+    }
+    url
 }
 
 fn url_options(path: &str, url: &str) -> Options {

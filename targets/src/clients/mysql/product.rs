@@ -58,6 +58,7 @@ pub(in crate::clients) static PRODUCT: Product = Product {
     url_schemes: &["mysql", "mariadb"],
     url_options: |path, _| options(&[("database", path)]),
     url: Some(|access, address| access.login_url("mysql", address, None)),
+    own_fields: &["database"],
     client_changes,
     usual_client: Some(&USUAL_CLIENT),
     ..Product::new(&DRIVER, 3306)

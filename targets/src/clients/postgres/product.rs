@@ -64,6 +64,7 @@ pub(in crate::clients) static PRODUCT: Product = Product {
     url_schemes: &["postgres", "postgresql"],
     url_options: |path, _| options(&[("database", path)]),
     url: Some(|access, address| access.login_url("postgresql", address, access.user.as_deref())),
+    own_fields: &["database"],
     // Any container may be a pooler.
     container_fields: &[(POOLED, "true")],
     client_changes: ClientChanges::for_sql,

@@ -13,7 +13,7 @@ use crate::clients::product::Product;
 use crate::clients::product::login::{Options, value_of};
 use crate::clients::product::settings::ContainerSettings;
 use crate::io::transport;
-use crate::types::{Access, Kind, NodeAddress, TargetOptions};
+use crate::types::{Access, DatabaseNames, Kind, NodeAddress, TargetOptions};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
@@ -82,7 +82,10 @@ impl AttachedTarget {
             protocol: *protocol,
             user: value("user"),
             password: value("password"),
-            database_name: value("database").or(value("vhost")),
+            database_name: Some(DatabaseNames {
+                of_data: value("database").or(value("vhost")),
+                of_user: value("auth-database"),
+            }),
             ..Access::new(ports.iter().map(|port| port.address.clone()))
         })
     }
