@@ -59,7 +59,9 @@ def test_nothing_is_left(project, ending, fault, scope, workers):
     project.tests(TEST.format(fault=fault, scope=scope))
     project.start("--timeout=600", "--timeout-method=signal", f"-n{workers}")
     port = int(eventually((project.path / "in-force").read_text, within=60, ignoring=FileNotFoundError))
-    sockets = eventually(lambda: listeners(port))
+    # The port of a server that is down does not listen.
+    is_down = fault in ("kill", "disk:lose-unsynced")
+    sockets = set() if is_down else eventually(lambda: listeners(port))
     if fault.startswith("pause"):
         assert "redis-server" in project.processes().values()
 
