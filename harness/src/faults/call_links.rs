@@ -80,8 +80,13 @@ impl CallLinks {
             return named.filter(is_of_client).collect();
         }
         let exposed = self.exposed_to(step);
-        let (hit, others): (BTreeSet<_>, _) =
-            named.partition(|ends| exposed.contains(&ends.caller) || exposed.contains(&ends.callee));
+        // A fault that names both clients and nodes is for the connections between them.
+        let needs_both = exposed.iter().any(|end| client_number(end).is_some())
+            && exposed.iter().any(|end| self.nodes.contains(end));
+        let (hit, others): (BTreeSet<_>, _) = named.partition(|ends| match needs_both {
+            true => exposed.contains(&ends.caller) && exposed.contains(&ends.callee),
+            false => exposed.contains(&ends.caller) || exposed.contains(&ends.callee),
+        });
         if hit.is_empty() && !step.acts_on_one_call() { others } else { hit }
     }
 

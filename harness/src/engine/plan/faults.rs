@@ -527,6 +527,9 @@ fn unavailable_reason(class: FaultClass, kind: Option<&str>, cluster: &ClusterIn
     use FaultClass::*;
     let target = cluster.target;
     let target_limitation = match class {
+        _ if !target.existing_servers().given().is_empty() && !matches!(class, Partition | Network) => {
+            return Some("Stormglass controls only the connections to a running server; use `partition` or `network:reset`".to_owned());
+        }
         _ if let Some(reason) = doctor::never_available(class, cluster.backend_kind)
             .filter(|_| cluster.backend().is_attached()) =>
         {

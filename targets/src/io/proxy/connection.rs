@@ -91,6 +91,17 @@ impl Connection {
             return;
         }
         self.rules.push(Arc::clone(active));
+        // A cut at a call meets bytes that wait already.
+        for (direction, effect) in
+            [(Direction::Request, "requests_blocked"), (Direction::Reply, "replies_blocked")]
+        {
+            if self.gate.is_some()
+                && active.rule.cuts(self.link, direction)
+                && !self.queue(direction).is_empty()
+            {
+                active.count(self.link, effect);
+            }
+        }
         let is_open = matches!(&self.server, ServerEnd::Open(socket) if socket.unread() != Unread::Closed);
         if is_open && self.closed_at.is_none() {
             self.apply(active, active.rule.on_injection());
