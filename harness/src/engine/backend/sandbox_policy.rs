@@ -4,8 +4,6 @@ use std::sync::OnceLock;
 
 use machines::sandbox::support;
 
-use crate::engine::lookup::PlanError;
-
 /// A variable, because the runs of suites, hunts and test libraries must all follow it.
 pub(crate) const VARIABLE: &str = "STORMGLASS_SANDBOX";
 
@@ -24,17 +22,16 @@ pub(crate) enum Policy {
 }
 
 impl Policy {
-    pub(crate) fn read() -> Result<Self, PlanError> {
+    pub(crate) const NAMES: [&str; 3] = ["required", "optional", "off"];
+
+    /// The error is a value that names no policy.
+    pub(crate) fn read() -> Result<Self, String> {
         match std::env::var_os(VARIABLE).unwrap_or_default().to_string_lossy().trim() {
             "" => Ok(Policy::Usual),
             "required" => Ok(Policy::Required),
             "optional" => Ok(Policy::Optional),
             "off" => Ok(Policy::Off),
-            other => Err(PlanError::unknown(
-                "value of STORMGLASS_SANDBOX",
-                other,
-                &["required", "optional", "off"],
-            )),
+            other => Err(other.to_owned()),
         }
     }
 }

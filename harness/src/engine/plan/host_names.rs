@@ -16,6 +16,7 @@ pub(super) fn warning(backend: &Backend, has_client_programs: bool) -> Option<St
             "they resolve only inside the containers; use `client_ip` in client programs and probes, or run \
              as root"
         }
+        Backend::Loopback(_) => "only a sandbox has them; use `ip` and `client_ip`",
         Backend::Local(_) if !Path::new(HOSTS).exists() => "/etc/hosts is missing; create it",
         Backend::Local(options)
             if has_client_programs && options.lone_clients.iter().any(|it| !it.is_empty()) =>
@@ -24,7 +25,6 @@ pub(super) fn warning(backend: &Backend, has_client_programs: bool) -> Option<St
              program uses only the addresses of its greeting"
         }
         Backend::Local(_)
-        | Backend::Loopback(_)
         | Backend::Docker(_)
         | Backend::Endpoints
         | Backend::Attached(_)

@@ -10,15 +10,11 @@ use crate::engine::lookup::PlanError;
 impl Plan {
     /// `lacking` says which fault of the schedule needs a sandbox.
     pub(super) fn suit_sandbox(mut self, lacking: Option<String>) -> Result<Self, PlanError> {
-        let policy = Policy::read()?;
+        let policy = Policy::read()
+            .map_err(|value| PlanError::unknown("value of STORMGLASS_SANDBOX", &value, &Policy::NAMES))?;
         let Backend::Loopback(options) = &self.backend else { return Ok(self) };
         let obstacle = if options.local.mtu.is_some() || options.local.capture.is_some() {
             Some("--pcap and --mtu need packets, which relays do not see".to_owned())
-        } else if options.needs.obstacle.is_none() && self.target.about().uses_host_names {
-            Some(
-                "the target file seems to use n1, n2, … as host names; write `ip` or `client_ip` of a node"
-                    .to_owned(),
-            )
         } else {
             options.needs.obstacle.clone()
         };
