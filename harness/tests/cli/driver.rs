@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
@@ -69,10 +70,15 @@ impl Driver {
     /// Sends a Redis command of one word or more on a new connection.
     pub fn request(&mut self, name: &str, command: &str) -> TcpStream {
         let entrance = self.result(json!({"op": "address", "name": name}));
-        let mut stream = TcpStream::connect(entrance["address"].as_str().unwrap()).unwrap();
-        let words = Vec::from_iter(command.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())));
-        stream.write_all(format!("*{}\r\n{}", words.len(), words.concat()).as_bytes()).unwrap();
-        stream
+        send_command(&entrance, command)
+    }
+
+    /// For a partition, which holds even the handshake.
+    pub fn ask_in_background(&mut self, name: &str, command: &'static str) -> Receiver<String> {
+        let entrance = self.result(json!({"op": "address", "name": name}));
+        let (sender, receiver) = channel();
+        std::thread::spawn(move || sender.send(reply(&send_command(&entrance, command), LIMIT)));
+        receiver
     }
 
     pub fn ask(&mut self, name: &str, command: &str) -> String {
@@ -84,6 +90,13 @@ impl Drop for Driver {
     fn drop(&mut self) {
         self.child.wait().unwrap();
     }
+}
+
+fn send_command(entrance: &Json, command: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(entrance["address"].as_str().unwrap()).unwrap();
+    let words = Vec::from_iter(command.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())));
+    stream.write_all(format!("*{}\r\n{}", words.len(), words.concat()).as_bytes()).unwrap();
+    stream
 }
 
 /// It is empty after an error.

@@ -152,8 +152,11 @@ async fn tls_endpoint_requires_a_trusted_certificate() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_cleans_up_only_its_keys(Kind::Redis, &address, &known).await;
-    let untrusting = EndpointRun::new(Kind::Redis, &address, &[("tls", "true"), ("tls-ca", &certificate)]);
+    let other_dir = tempfile::tempdir().unwrap();
+    certificates(other_dir.path());
+    let other_ca = other_dir.path().join("ca.pem").display().to_string();
+    let untrusting = EndpointRun::new(Kind::Redis, &address, &[("tls", "true"), ("tls-ca", &other_ca)]);
     let rejected = untrusting.preflight().await.unwrap_err();
-    assert!(rejected.contains("TLS handshake with"), "{rejected}");
+    assert!(rejected.contains("another key than that of the trusted CA"), "{rejected}");
     assert!(EndpointRun::new(Kind::Redis, &address, &[]).preflight().await.is_err(), "plain TCP must fail");
 }

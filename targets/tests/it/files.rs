@@ -83,7 +83,7 @@ fn errors_name_the_line_and_the_remedy() {
             "{{ node.data }}",
             "{{ node.dir }}",
             "my-store.toml:17: node.files.conf/my.conf: `node.dir` is undefined; expected one of: \
-             client_ip, data, index, ip, joins, name",
+             announced_ip, client_ip, data, index, ip, joins, name",
         ),
         (
             "{{ opt.mode }}",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use crate::driver::{Driver, reply};
+use crate::driver::Driver;
 use crate::program::{LIMIT, finish, stormglass};
 use crate::verdicts::dir_with_redis;
 
@@ -34,12 +34,14 @@ fn a_fault_holds_exactly_the_requests_on_its_links_until_it_is_healed() {
         ("network:late=60s@clients+db/share=100%", &["db", "db"], &["api"]),
     ] {
         driver.inject(fault);
-        let waiting = Vec::from_iter(held.iter().map(|name| driver.request(name, "PING")));
+        let waiting = Vec::from_iter(held.iter().map(|name| driver.ask_in_background(name, "PING")));
         served.iter().for_each(|name| assert_eq!(driver.ask(name, "PING"), "+PONG", "{fault} {name}"));
-        waiting.iter().for_each(|it| assert_eq!(reply(it, Duration::from_millis(100)), "", "{fault}"));
+        waiting
+            .iter()
+            .for_each(|it| assert!(it.recv_timeout(Duration::from_millis(100)).is_err(), "{fault}"));
         // On a slow machine, the requests may not have met the fault yet.
         driver.result(json!({"op": "heal", "aborted": true}));
-        waiting.iter().for_each(|it| assert_eq!(reply(it, LIMIT), "+PONG", "{fault}"));
+        waiting.iter().for_each(|it| assert_eq!(it.recv_timeout(LIMIT).unwrap(), "+PONG", "{fault}"));
     }
     driver.assert_refuses(json!({"op": "inject", "fault": "partition"}), "name what to cut off");
 }
@@ -48,8 +50,9 @@ fn a_fault_holds_exactly_the_requests_on_its_links_until_it_is_healed() {
 fn a_passed_test_claims_no_consistency_and_leaves_no_run() {
     let Some(dir) = dir_with_redis() else { return };
     let mut driver = Driver::in_test(&dir, "redis");
+    let address = driver.result(json!({"op": "address"}))["address"].as_str().unwrap().parse().unwrap();
     driver.inject("partition");
-    assert_eq!(reply(&driver.request("", "PING"), Duration::from_millis(100)), "");
+    assert!(std::net::TcpStream::connect_timeout(&address, Duration::from_millis(100)).is_err());
     let outcome = driver.result(json!({"op": "end", "stop": true}));
     assert_eq!((&outcome["passed"], &outcome["verdict"]), (&json!(true), &json!("unknown")), "{outcome}");
     assert!(outcome["report"].is_null() && !dir.out().join("latest").exists());
