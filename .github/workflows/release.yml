@@ -114,6 +114,7 @@ jobs:
         run: |
           image=$(ci/packages/image dist/stormglass-*-linux.tar.gz)
           docker run --rm "$image" run raft-kv --backend simulated
+          docker run --rm "$image" run raft-kv
           docker run --rm --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SYS_PTRACE --device /dev/fuse \
             --security-opt apparmor=unconfined "$image" run raft-kv --faults partition,kill,clock,disk --time-limit 60s
       - uses: actions/upload-artifact@v7

@@ -30,10 +30,10 @@ jobs:
   shard:
     needs: package
     runs-on: ubuntu-24.04
-    # The suites use Debian's packages, and the sandbox needs a privileged container.
+    # The suites use Debian's packages, and only the nightly one has faults that need privileges.
     container:
       image: rust:1.95-bookworm
-      options: --privileged
+      options: ${{ github.event_name == 'schedule' && '--init --privileged' || '--init' }}
     timeout-minutes: 120
     strategy:
       fail-fast: false

@@ -25,6 +25,10 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/stormglass
+        env:
+          # Your programs run without a sandbox, and can reach the real network. Remove this for disk and packet
+          # faults; the action then allows namespaces with sudo.
+          STORMGLASS_SANDBOX: optional
         with:
           command: shard
           package: ${{ vars.STORMGLASS_URL }}
