@@ -26,6 +26,7 @@ FIGURES = Path(__file__).resolve().parents[1] / "figures.toml"
 TIMEOUT_SECONDS = 7200
 VALID = 0
 INVALID = 1
+UNKNOWN = 2
 NOT_RECOVERED = 3
 
 
@@ -96,7 +97,8 @@ def cases_of(command: list[str]) -> list[Json]:
 def suite_cases(program: str, guard: Json) -> list[Json]:
     flags = shlex.split(guard["flags"])
     if "suite" in guard:
-        return cases_of([program, "suite", guard["suite"], *flags])
+        sandbox = f"STORMGLASS_SANDBOX={guard.get('sandbox', 'required')}"
+        return cases_of(["env", sandbox, program, "suite", guard["suite"], *flags])
     real = ["env", f"STORMGLASS={program}", "ci/real"]
     return [case for prefix in guard["real"] for case in cases_of([*real, prefix, *flags])]
 
@@ -107,6 +109,57 @@ def correct(program: str, guard: Json) -> Iterator[str]:
 
 def reproduced(program: str, guard: Json) -> Iterator[str]:
     return judge_reproduced(guard, suite_cases(program, guard))
+
+
+def is_found(case: Json) -> bool:
+    return any(reproduces(case, run) for run in case["runs"])
+
+
+def aimed_cases(program: str, guard: Json, flags: str) -> list[Json]:
+    """Runs each case of a suite once, and more often only if that missed its bug. Omits the refused cases."""
+    first = suite_cases(program, guard | {"flags": f"{guard['flags']} --runs 1 {flags}"})
+    cases = {case["name"]: case for case in first if case["runs"]}
+    for seed in range(1, guard["attempts"]):
+        if missed := only([case for case in cases.values() if not is_found(case)]):
+            again = f"{guard['flags']} --runs 1 --controls 0 --seed {seed} {missed}"
+            for case in suite_cases(program, guard | {"flags": again}):
+                cases[case["name"]]["runs"] += case["runs"]
+    return list(cases.values())
+
+
+def only(cases: list[Json]) -> str:
+    return shlex.join(f"--only={case['name']}" for case in cases)
+
+
+def judge_compared(guard: Json, without: list[Json], within: list[Json]) -> Iterator[str]:
+    yield from check_total(guard, len(without))
+    yield from check_total(guard, len(within))
+    for place, cases in {"without a sandbox": without, "in the sandbox": within}.items():
+        at_once = sum(reproduces(case, case["runs"][0]) for case in cases)
+        missed = [case["name"] for case in cases if not is_found(case)]
+        print(f"{place}: {len(cases) - len(missed)} of {len(cases)}, {at_once} in the first run; missed: {missed}")
+    for case in without:
+        if not case["controls"]:
+            yield f"{case['name']} had no control run"
+        for control in case["controls"]:
+            if control["exit_code"] == UNKNOWN:
+                print(f"undecided: the control of {describe(case, control)}")
+            elif control["exit_code"] != VALID:
+                yield f"the control of {describe(case, control)}"
+    possible = {case["name"] for case in within if is_found(case)}
+    found = possible & {case["name"] for case in without if is_found(case)}
+    if not found or len(found) < guard["least_share"] * len(possible):
+        yield f"only {len(found)} of the {len(possible)} bugs that the sandbox shows are found without it"
+
+
+def compared(program: str, guard: Json) -> Iterator[str]:
+    without: list[Json] = []
+    within: list[Json] = []
+    for suite in guard["suites"]:
+        cases = aimed_cases(program, guard | {"suite": suite, "sandbox": "off"}, "--controls 1")
+        without += cases
+        within += aimed_cases(program, guard | {"suite": suite}, f"--controls 0 {only(cases)}")
+    return judge_compared(guard, without, within)
 
 
 def hunted(program: str, guard: Json) -> Iterator[str]:
@@ -159,6 +212,7 @@ def speed(program: str, guard: Json) -> Iterator[str]:
 KINDS: dict[str, Callable[[str, Json], Iterator[str]]] = {
     "correct": correct,
     "reproduced": reproduced,
+    "compared": compared,
     "hunted": hunted,
     "unseen": unseen,
     "speed": speed,

@@ -119,6 +119,27 @@ class KnownFailures(Judging):
         self.assertIn("suite --only consul* --runs 4", Path("arguments").read_text())
 
 
+class WithoutSandbox(Judging):
+    def problems(self, without, within, controls=(0,)):
+        """Each string names the bugs that are found, of the ten from 0 to 9."""
+
+        def cases(found):
+            return [case(it, run(1, "lost") if it in found else run(0), controls=controls) for it in "0123456789"]
+
+        return list(figures.judge_compared({"total": 10, "least_share": 0.9}, cases(without), cases(within)))
+
+    def test_only_the_bugs_that_the_sandbox_shows_count(self):
+        self.assertEqual(self.problems("012345678", "0123456789"), [])
+        self.assertEqual(self.problems("01", "01"), [])
+        self.assertTrue(self.problems("01234567", "0123456789"))
+        self.assertTrue(self.problems("123", "01"))
+        self.assertTrue(self.problems("", ""))
+
+    def test_an_accused_or_missing_control_fails(self):
+        for controls in ([1], [3], []):
+            self.assertTrue(self.problems("0", "0", controls), controls)
+
+
 class Hunts(Judging):
     def find(self, *anomalies):
         """Replaces the program by one whose hunts find these anomalies in turn."""
