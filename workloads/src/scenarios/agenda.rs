@@ -80,10 +80,13 @@ fn items(wish: Option<&Wish>, ledgers: &[Ledger], random: &mut ChaCha8Rng) -> Ve
         items.extend(tests.into_iter().map(|(subject, test)| Item { scenario, subject, test }));
     }
     items.shuffle(random);
-    // A fault before the first write of an action rarely does harm.
+    // A fault before the first write of an action rarely does harm, and one after a read rarely does more.
     let comes_late = |item: &Item| {
-        let Test::Fault(_, Point { call: Some(call), .. }) = &item.test else { return false };
-        !call.may_write && ledgers[item.scenario].scenario.actions.iter().any(|it| it.name == item.subject)
+        let Test::Fault(_, Point { call: Some(call), is_after, .. }) = &item.test else {
+            return (false, false);
+        };
+        let is_action = ledgers[item.scenario].scenario.actions.iter().any(|it| it.name == item.subject);
+        (!call.may_write && *is_after, !call.may_write && is_action)
     };
     cold::sort_by_key(&mut items, comes_late);
     items
@@ -100,11 +103,14 @@ fn faults(ledger: &Ledger, wish: &Wish) -> Vec<(String, Test)> {
     for (request, before, mut calls) in ledger.interruptible() {
         let is_action = ledger.duration(&request).is_some();
         calls.retain(|call| wish.roles.contains(&call.caller) || wish.roles.contains(&call.callee));
-        // A process takes long to come back, and its end at a read is like that at the next write.
-        calls.retain(|call| wish.needs_call || is_action && call.may_write);
+        calls.retain(|_| wish.needs_call || is_action);
         let mut points = Vec::from_iter(calls.iter().flat_map(Call::points));
-        if points.is_empty() && is_action && !wish.needs_call {
-            points.resize(TIMED_POINTS, Point::default());
+        // A process takes long to come back, and its end before a call is like that after the previous one.
+        points.retain(|it| {
+            wish.needs_call || it.is_after || it.call.as_ref().is_some_and(|call| call.may_write)
+        });
+        if !calls.iter().any(|call| call.may_write) && is_action && !wish.needs_call {
+            points.resize(points.len() + TIMED_POINTS, Point::default());
         }
         tests.extend(points.into_iter().map(|point| (request.clone(), Test::Fault(before.clone(), point))));
     }

@@ -47,11 +47,9 @@ impl Call {
         }
     }
 
-    /// Returns the points at it. To lose the answer of a read is the same as to lose its request.
+    /// Returns the points at it. A call that seems to read has both, because it may write after all.
     pub fn points(&self) -> Vec<Point> {
-        let before = Point { call: Some(self.clone()), ..Point::default() };
-        let after = self.may_write.then(|| Point { is_after: true, ..before.clone() });
-        [before].into_iter().chain(after).collect()
+        [false, true].map(|is_after| Point { call: Some(self.clone()), is_after, delay_us: 0 }).into()
     }
 }
 
