@@ -18,6 +18,7 @@ import {navigationBar} from "./sections/navigation.js";
 import {rerunSection} from "./sections/rerun.js";
 import {storySection} from "./sections/story.js";
 import {stripsSection} from "./sections/strips.js";
+import {testCallsSection} from "./sections/test-calls.js";
 import {damageSection, topSection, warningsSection} from "./sections/top.js";
 import {timelineSection} from "./timeline/timeline.js";
 import {viewOf} from "./view.js";
@@ -28,6 +29,7 @@ async function main() {
   const diagram = data.messages ? new MessageDiagram(data) : null, hasCause = Boolean(data.messages?.cause);
   const sections = [
     topSection(data),
+    testCallsSection(data),
     storySection(data),
     ...data.explanation.anomaly === "long-outage" ? [stripsSection(data), pictureSection(data)] : [pictureSection(data), stripsSection(data)],
     diagram && hasCause ? diagram.section : null,

@@ -74,7 +74,7 @@ pub use crate::record::stored_plan::{
     ChangedSetting, LogRules, Shrunk, SimulationSummary, StoredPlan, StoredRole, TimeoutScope,
 };
 pub use crate::record::topology::{ConnectionsEvent, ShardsEvent};
-pub use crate::record::user_tests::{NO_WORKLOAD, TestEvent, TestFailure};
+pub use crate::record::user_tests::{ListedCall, ListedKind, NO_WORKLOAD, TestEvent, TestFailure};
 pub use crate::text::colors::without_colors;
 pub use crate::text::stable::stable;
 pub use crate::text::stack_trace::{has_trace, last_with_traces};

@@ -10,7 +10,6 @@ use results::internal::Gap;
 use serde_json::json;
 
 use crate::commands::cli::DriveArgs;
-use crate::engine::flags::RunArgs;
 use crate::engine::metrics::Exporter;
 use crate::engine::perform::directory::{Role, Stored, perform_stored};
 use crate::engine::perform::{exit_after, prepare};
@@ -35,7 +34,7 @@ pub(super) fn command(args: &DriveArgs) -> Exit {
         Ok(link) => Arc::new(link),
         Err(error) => return print_error(Exit::BadInput, &error),
     };
-    match perform(&args.run, &link) {
+    match perform(args, &link) {
         Ok(stored) => conclude(args, &link, &stored),
         Err(Stopped { exit, reason }) => {
             let mut outcome = Outcome::of_error(reason);
@@ -47,11 +46,13 @@ pub(super) fn command(args: &DriveArgs) -> Exit {
     }
 }
 
-fn perform(args: &RunArgs, link: &Arc<TestLink>) -> Result<Stored, Stopped> {
+fn perform(drive: &DriveArgs, link: &Arc<TestLink>) -> Result<Stored, Stopped> {
+    let args = &drive.run;
     let bad_input = |error: &dyn Display| stopped(Exit::BadInput, error);
     let mut metrics = Exporter::new(args.metrics_file.as_deref()).map_err(|error| bad_input(&error))?;
     let seed = u64::from(rand::random::<u32>());
-    let mut plan = Plan::for_tests(args, link, seed).map_err(|error| bad_input(&error))?;
+    let mut plan = Plan::for_tests(args, link, seed, drive.strict).map_err(|error| bad_input(&error))?;
+    plan.log_rules.ignore.extend_from_slice(&drive.log_ignore);
     plan.ask_consent(args).map_err(|(exit, error)| stopped(exit, &error))?;
     let backend = prepare(&mut plan, args.faults.is_some()).map_err(|(exit, error)| stopped(exit, &error))?;
     plan.drop_schedule();
@@ -108,6 +109,8 @@ fn await_last_request(link: &TestLink, outcome: &mut Outcome) -> Option<Request>
     let runtime = tokio::runtime::Builder::new_current_thread().build().ok()?;
     loop {
         let request = waiting.take().or_else(|| runtime.block_on(link.next()))?;
+        // After a verdict, the test has ended later than its run.
+        link.take_unexpected(&request.operation).iter().for_each(|complaint| outcome.add_error(complaint));
         match request.operation {
             Operation::Start { .. } => {
                 link.refuse(request.id, &outcome.text);

@@ -10,7 +10,7 @@
 //! | `turns` | one fault at a time on containers that have other users |
 //! | `load` | what the load and the nemesis report to each other |
 //! | `step` | injects, holds and heals the fault of one step |
-//! | `on_demand`, `watchers` | the steps of the user's own tests |
+//! | `on_demand`, `watchers`, `journal` | the steps and the calls of the user's own tests |
 //! | `selection` | resolves node selectors at injection |
 //! | `triggers` | waits for elections, restarts, log lines and traffic |
 //! | `file_points` | stops servers at a file operation |
@@ -52,6 +52,7 @@ mod file_points;
 mod final_healing;
 mod first_start;
 mod job_gate;
+pub(crate) mod journal;
 mod kept_data;
 mod link_faults;
 mod load;

@@ -57,6 +57,9 @@ pub(crate) struct Step {
     /// The share of all requests that `network:late` holds. Without it, one request at a time is late.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<f64>,
+    /// The answer of `network:status`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) status: Option<u16>,
     /// An event to wait for, starting at `at_ms`. The step is skipped if the event does not occur within
     /// `for_ms`. A point has `within_ms` instead, and its fault then lasts for the whole of `for_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -102,6 +105,7 @@ impl Step {
             for_ms,
             full_length: false,
             share: None,
+            status: None,
             after: None,
             delay_ms: 0,
             within_ms: None,

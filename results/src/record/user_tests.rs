@@ -20,6 +20,52 @@ pub struct TestEvent {
     pub failure: Option<TestFailure>,
     /// Why a fault that it left in force has tested nothing, or may still be in force.
     pub unverified: Vec<String>,
+    /// Its calls and faults, in their order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<ListedCall>,
+}
+
+/// One line in the list of a test's calls.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListedCall {
+    /// What it is about.
+    pub kind: ListedKind,
+    /// The name of a call, or some words.
+    pub text: String,
+    /// The caller and the callee of a call.
+    pub link: String,
+    /// How often it has occurred in a row.
+    pub times: u64,
+}
+
+/// What a [`ListedCall`] is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ListedKind {
+    /// A request of the application.
+    Call,
+    /// A handshake or a heartbeat.
+    Preparation,
+    /// The beginning or the end of a fault.
+    Fault,
+    /// Lines that are left out.
+    Gap,
+}
+
+impl ListedCall {
+    /// Keeps this many lines, and marks the gaps.
+    pub fn around_last_fault(mut list: Vec<Self>, most: usize) -> Vec<Self> {
+        let fault = list.iter().rposition(|line| line.kind == ListedKind::Fault).unwrap_or(list.len());
+        let start = fault.saturating_sub(most / 2).min(list.len().saturating_sub(most));
+        let gap =
+            || ListedCall { kind: ListedKind::Gap, text: "...".to_owned(), link: String::new(), times: 1 };
+        if list.len() > start + most {
+            list.truncate(start + most);
+            list.push(gap());
+        }
+        list.splice(..start, (start > 0).then(gap));
+        list
+    }
 }
 
 /// A failed assertion or an uncaught error of a test.

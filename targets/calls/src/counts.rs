@@ -10,7 +10,7 @@ use crate::protocols::route::Routes;
 pub(crate) const MAX_NAMES: usize = 500;
 
 /// The nodes or clients at the ends of a connection.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Ends {
     /// The one that has opened it.
     pub caller: String,

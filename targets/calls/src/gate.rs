@@ -15,6 +15,13 @@ pub enum Fate {
     Reset,
     /// They are lost, and the connection ends in order, as when a proxy closes it or a process exits.
     Close,
+    /// They are lost, and the caller gets the [`http_answer`] with this status.
+    Status(u16),
+}
+
+/// Returns an answer such as a gateway gives. The connection must end after it.
+pub fn http_answer(status: u16) -> Vec<u8> {
+    format!("HTTP/1.1 {status} Injected fault\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").into_bytes()
 }
 
 /// Holds one direction of a connection until the nemesis has decided.

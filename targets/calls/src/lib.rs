@@ -7,7 +7,9 @@
 //! |---|---|
 //! | `point` | **start here**: the syntax of a point, such as `after:call(worker->broker: BLPOP)#2` |
 //! | `protocols` | where each call begins and each answer ends, and the names of calls |
-//! | `watch`, `tap` | the traps of a run; one connection |
+//! | `matching` | whether a point means a call |
+//! | `watch`, `trap`, `tap` | the traps of a run; one of them; one connection |
+//! | `trace` | the calls in their order |
 //! | `gate` | the decision that held bytes wait for |
 //! | `counts` | how often each call was made |
 //! | `nature` | whether a call reads or writes |
@@ -16,19 +18,24 @@
 mod counts;
 mod gate;
 mod masking;
+mod matching;
 mod nature;
 mod point;
 mod protocols;
 mod tap;
+mod trace;
+mod trap;
 mod watch;
 
 pub use counts::{CallCount, Ends};
-pub use gate::{Fate, Gate};
+pub use gate::{Fate, Gate, http_answer};
 pub use nature::Nature;
 pub use point::{CallPoint, PointError, Prelude, Stage};
 pub use protocols::Opening;
 pub use tap::{Side, Tap, Verdict};
-pub use watch::{Caught, Order, Report, Trap, Watch};
+pub use trace::Caught;
+pub use trap::Trap;
+pub use watch::{Order, Report, Watch};
 
 #[cfg(test)]
 mod tests;

@@ -1,13 +1,11 @@
 //! What a call does, as far as the first word of its name shows. It only orders the points of a request.
 
 use crate::protocols::EXCHANGE;
-use crate::watch::Caught;
+use crate::trace::Caught;
 
-const PREPARATIONS: [&str; 9] =
-    ["PREPARE", "BEGIN", "startup", "login", "HELLO", "AUTH", "CLIENT", "PING", "MULTI"];
-const READS: [&str; 14] = [
-    "SELECT", "SHOW", "ROLLBACK", "GET", "HEAD", "MGET", "HGET", "HMGET", "HGETALL", "EXISTS", "LRANGE",
-    "SMEMBERS", "ZRANGE", "WATCH",
+const READS: [&str; 17] = [
+    "SELECT", "GET", "HEAD", "MGET", "HGET", "HMGET", "HGETALL", "EXISTS", "LRANGE", "SMEMBERS", "ZRANGE",
+    "WATCH", "find", "getMore", "count", "distinct", "FETCH",
 ];
 
 /// What a call does.
@@ -28,9 +26,11 @@ impl Caught {
     pub fn nature(&self) -> Nature {
         let verb = self.call.split(' ').next().unwrap_or_default();
         let is_among = |verbs: &[&str]| verbs.iter().any(|known| known.eq_ignore_ascii_case(verb));
+        let calls_function = || self.call.contains('(') && !self.call.to_ascii_uppercase().contains(" FROM ");
         match verb {
+            _ if self.is_preparation || self.was_sent_back => Nature::Preparation,
             EXCHANGE => Nature::Unnamed,
-            _ if is_among(&PREPARATIONS) => Nature::Preparation,
+            _ if is_among(&["SELECT"]) && calls_function() => Nature::Write,
             _ if is_among(&READS) => Nature::Read,
             _ => Nature::Write,
         }

@@ -23,6 +23,8 @@ pub struct CallPoint {
     pub name: String,
     /// Counts the matching calls, from 1.
     pub occurrence: u32,
+    /// Whether it says `#1`. With any number, handshakes count too.
+    pub has_number: bool,
     /// What brings the call about.
     pub prelude: Prelude,
 }
@@ -32,7 +34,7 @@ pub struct CallPoint {
 pub enum Stage {
     /// The callee does not have the request.
     Before,
-    /// The callee has answered.
+    /// The callee has given its final answer.
     After,
     /// The caller has only the beginning of the answer.
     During,
@@ -103,22 +105,10 @@ impl CallPoint {
             callee: String::new(),
             name: String::new(),
             occurrence: 1,
+            has_number: false,
             prelude: Prelude::None,
         }
     }
-
-    /// Returns whether a call's name begins with the words of this point, in any case.
-    pub fn names(&self, call: &str) -> bool {
-        let mut words = call.split_whitespace();
-        self.name.split_whitespace().all(|wanted| words.next().is_some_and(|word| fits(wanted, word)))
-    }
-}
-
-/// A star stands for one word, or for one segment of a route.
-fn fits(wanted: &str, word: &str) -> bool {
-    let mut segments = word.split('/');
-    let is_next = |part: &str| segments.next().is_some_and(|it| part == "*" || part.eq_ignore_ascii_case(it));
-    wanted == "*" || wanted.split('/').all(is_next) && segments.next().is_none()
 }
 
 /// Returns the caller, the callee and the name. A statement can have an arrow too, but not after its first word.
@@ -162,6 +152,7 @@ impl FromStr for CallPoint {
             callee: callee.to_owned(),
             name: name.trim().to_owned(),
             occurrence,
+            has_number: occurrence == 1 && ending.contains('#'),
             prelude,
         })
     }
@@ -178,7 +169,7 @@ impl fmt::Display for CallPoint {
             (false, false) => write!(f, "({name})")?,
             (false, true) => {}
         }
-        if self.occurrence > 1 {
+        if self.occurrence > 1 || self.has_number {
             write!(f, "#{}", self.occurrence)?;
         }
         f.write_str(self.prelude.suffix())

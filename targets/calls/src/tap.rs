@@ -1,12 +1,21 @@
 //! Follows one connection, and says which of its bytes to hold.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use crate::counts::{Ends, MAX_NAMES};
 use crate::gate::{Fate, Gate};
 use crate::point::Stage;
-use crate::protocols::{Call, Opening, Reader};
-use crate::watch::{Caught, Wanted, Watch};
+use crate::protocols::call::{Call, Due, Meaning, Piece};
+use crate::protocols::{Family, Opening, Reader, Requests};
+use crate::trace::{Caught, Place};
+use crate::trap::{Offer, Origin};
+use crate::watch::{State, Wanted, Watch};
+
+/// The commands of Redis with which a worker waits for work begin so.
+const BLOCKING: [&str; 4] = ["BL", "BRPOP", "BZ", "XREAD"];
+/// Of the calls under way that a trap wants, the first to be answered is held.
+const MAX_AWAITED: usize = 64;
 
 /// The end that has sent some bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,12 +39,18 @@ pub enum Verdict {
     },
 }
 
-/// A call whose answer a trap wants.
-struct Awaited {
-    step: u64,
-    stage: Stage,
-    call: String,
-    answers_ahead: usize,
+/// A call that has been made.
+#[derive(Clone)]
+struct Made {
+    call: Call,
+    place: Option<Place>,
+    is_exchange: bool,
+}
+
+impl Made {
+    fn is_answered_in(&self, piece: &Piece) -> bool {
+        matches!(self.call.due, Due::Answer(number) if piece.answers.contains(&number))
+    }
 }
 
 /// The part of a [`Watch`] that belongs to one connection.
@@ -45,7 +60,13 @@ pub struct Tap {
     number: u64,
     reader: Reader,
     names: BTreeSet<String>,
-    awaited: Option<Awaited>,
+    /// The calls whose answers a trap wants.
+    awaited: Vec<(Wanted, Made)>,
+    /// A step, and its call whose answer is held but not complete.
+    promised: Option<(u64, Made)>,
+    latest: Option<Made>,
+    /// The round of the trace in which the open transaction began.
+    transaction_round: Option<u64>,
     /// A connection has one held call at a time.
     gate: Option<Gate>,
 }
@@ -56,13 +77,17 @@ impl Tap {
         let mut state = watch.state();
         let number = state.connections;
         state.connections += 1;
+        state.trace.note_use(&ends);
         Tap {
             watch: watch.clone(),
             ends,
             number,
             reader: Reader::new(opening),
             names: BTreeSet::new(),
-            awaited: None,
+            awaited: Vec::new(),
+            promised: None,
+            latest: None,
+            transaction_round: None,
             gate: None,
         }
     }
@@ -70,66 +95,161 @@ impl Tap {
     /// Notes that bytes have passed unseen.
     pub fn lose_track(&mut self) {
         self.reader = Reader::new(Opening::Missed);
-        self.awaited = None;
+        self.awaited.clear();
+        self.promised = None;
+        self.latest = None;
     }
 
-    /// Reads the next bytes of one side. The tap must see each byte once, and in order.
-    pub fn inspect(&mut self, side: Side, bytes: &[u8]) -> Verdict {
-        self.gate.take_if(|gate| gate.fate() == Some(Fate::Pass));
-        if self.gate.is_none() && self.watch.state().takes_reset(self.number, &self.ends) {
-            return self.hold(0, Gate::decided(Fate::Reset));
+    /// Notes that the callee sends no more, which ends an answer without a length.
+    pub fn end_answers(&mut self) {
+        if let Some((step, _)) = self.promised.take()
+            && let Some(armed) = self.watch.state().traps.get_mut(&step)
+        {
+            armed.awaits_end_until = None;
         }
-        let held = match side {
-            Side::Caller => self.inspect_requests(bytes),
-            Side::Callee => self.inspect_answers(bytes),
-        };
-        held.map_or(Verdict::Pass, |(from, gate)| self.hold(from, gate))
     }
 
-    fn hold(&mut self, from: usize, gate: Gate) -> Verdict {
+    /// Reads the next bytes of one side. The tap must see each byte once, and in order, also behind a held call.
+    pub fn inspect(&mut self, side: Side, bytes: &[u8]) -> Verdict {
+        if self.gate.take_if(|gate| gate.fate() == Some(Fate::Pass)).is_some() {
+            self.promised = None;
+        }
+        let watch = self.watch.clone();
+        let state = &mut *watch.state();
+        state.trace.note_use(&self.ends);
+        self.awaited.retain(|(wanted, _)| state.is_waiting(wanted.step));
+        let held = match side {
+            _ if self.gate.is_none() && state.takes_reset(self.number, &self.ends) => {
+                Some((0, Gate::decided(Fate::Reset)))
+            }
+            Side::Caller => self.inspect_requests(state, bytes),
+            Side::Callee => self.inspect_answers(state, bytes),
+        };
+        let Some((from, gate)) = held else { return Verdict::Pass };
         self.gate = Some(gate.clone());
-        self.awaited = None;
+        self.awaited.clear();
         Verdict::Hold { from, gate }
     }
 
-    fn inspect_requests(&mut self, bytes: &[u8]) -> Option<(usize, Gate)> {
-        let calls = self.reader.requests(bytes);
-        let mut state = self.watch.state();
-        self.awaited.take_if(|awaited| !state.is_waiting(awaited.step));
-        let mut held = None;
-        for Call { name, start, answers_ahead } in calls {
-            let is_first = self.names.len() < MAX_NAMES && self.names.insert(name.clone());
-            state.counts.add(&self.ends, &name, is_first);
+    fn inspect_requests(&mut self, state: &mut State, bytes: &[u8]) -> Option<(usize, Gate)> {
+        let Requests { calls, exchange } = self.reader.requests(bytes);
+        let exchange = exchange.map(|call| Made { call, place: None, is_exchange: true });
+        let mut held = exchange.and_then(|made| self.offer(state, &made, Origin::Exchange));
+        let is_in_older_transaction = self.transaction_round.is_some_and(|round| round < state.trace.round);
+        for call in calls {
+            let is_first = self.names.len() < MAX_NAMES && self.names.insert(call.name.clone());
+            state.counts.add(&self.ends, &call.name, is_first);
             if held.is_some() || self.gate.is_some() {
                 continue;
             }
-            match state.offer(&self.ends, &name) {
-                Some(Wanted { step, stage: Stage::Before }) => {
-                    let gate = state.catch(step, Caught { ends: self.ends.clone(), call: name });
-                    held = gate.map(|gate| (start, gate));
-                }
-                Some(Wanted { step, stage }) => {
-                    self.awaited.get_or_insert(Awaited { step, stage, call: name, answers_ahead });
-                }
-                None => {}
+            let mut made = Made { call, place: None, is_exchange: self.reader.family().is_none() };
+            made.place = state.trace.add(|| Caught { is_in_older_transaction, ..self.describe(&made) });
+            held = self.offer(state, &made, Origin::Made);
+            self.latest = Some(made);
+        }
+        held
+    }
+
+    fn describe(&self, Made { call, is_exchange, .. }: &Made) -> Caught {
+        Caught {
+            ends: self.ends.clone(),
+            call: call.name.clone(),
+            is_preparation: call.is_preparation,
+            is_one_way: call.due == Due::Nothing,
+            is_uncertain: *is_exchange,
+            ..Caught::default()
+        }
+    }
+
+    /// Holds the request, or notes that a trap wants its answer.
+    fn offer(&mut self, state: &mut State, made: &Made, origin: Origin) -> Option<(usize, Gate)> {
+        if self.gate.is_some() {
+            return None;
+        }
+        let wanted = state.offer(&Offer {
+            ends: &self.ends,
+            call: &made.call,
+            family: self.reader.family(),
+            origin,
+        })?;
+        if wanted.stage == Stage::Before {
+            return Some((made.call.start, self.catch(state, wanted.step, made)?));
+        }
+        if self.awaited.len() < MAX_AWAITED {
+            self.awaited.push((wanted, made.clone()));
+        }
+        None
+    }
+
+    fn catch(&self, state: &mut State, step: u64, made: &Made) -> Option<Gate> {
+        let gate = state.catch(step, self.describe(made))?;
+        if let Some(listed) = state.trace.at(made.place) {
+            listed.held_for = Some(step);
+        }
+        Some(gate)
+    }
+
+    fn inspect_answers(&mut self, state: &mut State, bytes: &[u8]) -> Option<(usize, Gate)> {
+        let pieces = self.reader.answers(bytes);
+        let round = self.transaction_round.unwrap_or(state.trace.round);
+        self.transaction_round = self.reader.is_in_transaction().then_some(round);
+        let mut held = self.catch_next_bytes(state, bytes.len());
+        for piece in &pieces {
+            self.follow_latest(state, piece);
+            held = held.or_else(|| self.catch_answer(state, piece));
+            if let Some((step, _)) = self.promised.as_ref().filter(|(_, made)| made.is_answered_in(piece))
+                && let Some(armed) = state.traps.get_mut(step)
+                && armed.awaits_end_until.is_some()
+            {
+                armed.awaits_end_until = end_limit(piece);
             }
         }
         held
     }
 
-    fn inspect_answers(&mut self, bytes: &[u8]) -> Option<(usize, Gate)> {
-        let ends = self.reader.answers(bytes);
-        let awaited = self.awaited.as_mut()?;
-        let earlier = &ends[..ends.len().min(awaited.answers_ahead)];
-        awaited.answers_ahead -= earlier.len();
-        let mut from = earlier.last().copied().unwrap_or(0);
-        if awaited.stage == Stage::During {
-            let end = if self.reader.knows_protocol() { *ends.get(earlier.len())? } else { bytes.len() };
-            from = end - (end - from).div_ceil(2).min(self.reader.longest_tail());
+    /// Also takes the answer with which a connection changes its protocol.
+    fn catch_next_bytes(&self, state: &mut State, length: usize) -> Option<(usize, Gate)> {
+        let is_unreadable = self.reader.family().is_none();
+        let (wanted, made) =
+            self.awaited.iter().find(|(_, made)| made.call.due == Due::NextBytes || is_unreadable)?;
+        let from = if wanted.stage == Stage::During { length / 2 } else { 0 };
+        let made = Made { is_exchange: made.is_exchange || is_unreadable, ..made.clone() };
+        Some((from, self.catch(state, wanted.step, &made)?))
+    }
+
+    fn follow_latest(&mut self, state: &mut State, piece: &Piece) {
+        let Some(latest) = self.latest.take_if(|made| made.is_answered_in(piece)) else { return };
+        if let Some(listed) = state.trace.at(latest.place) {
+            listed.was_sent_back = piece.meaning == Meaning::Again;
         }
-        let Awaited { step, call, .. } =
-            self.awaited.take_if(|it| it.answers_ahead == 0 && from < bytes.len())?;
-        let gate = self.watch.state().catch(step, Caught { ends: self.ends.clone(), call })?;
+        let is_blocking = BLOCKING.iter().any(|it| latest.call.name.starts_with(it));
+        if is_blocking && self.reader.family() == Some(Family::Redis) && self.awaited.is_empty() {
+            self.offer(state, &latest, Origin::Waiting);
+        }
+    }
+
+    fn catch_answer(&mut self, state: &mut State, piece: &Piece) -> Option<(usize, Gate)> {
+        let at = self.awaited.iter().position(|(_, made)| made.is_answered_in(piece))?;
+        let from = match (self.awaited[at].0.stage, piece.meaning) {
+            (Stage::During, Meaning::Promise(_)) => return None,
+            (Stage::During, _) => {
+                piece.bytes.end - piece.bytes.len().div_ceil(2).min(self.reader.longest_tail())
+            }
+            _ => piece.bytes.start,
+        };
+        let (Wanted { step, .. }, made) = self.awaited.remove(at);
+        if piece.meaning == Meaning::Again {
+            state.traps.get_mut(&step)?.expect_again(&made.call.name);
+            return None;
+        }
+        let gate = self.catch(state, step, &made)?;
+        state.traps.get_mut(&step)?.awaits_end_until = end_limit(piece);
+        self.promised = Some((step, made));
         Some((from, gate))
     }
+}
+
+fn end_limit(piece: &Piece) -> Option<Instant> {
+    let Meaning::Promise(patience) = piece.meaning else { return None };
+    Some(Instant::now() + patience)
 }

@@ -1,5 +1,8 @@
 //! Conversations with the names and the held bytes that they must give.
 
+mod exact_points;
+mod later_protocols;
+
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -14,7 +17,7 @@ fn ends() -> Ends {
 }
 
 fn armed(watch: &Watch, point: &str) -> Report {
-    watch.perform(&Order::Arm(1, Trap { point: point.parse().unwrap(), links: [ends()].into() }))
+    watch.perform(&Order::Arm(1, Trap::new(point.parse().unwrap(), [ends()].into())))
 }
 
 fn names(opening: Opening, conversation: &Conversation) -> Vec<String> {
@@ -113,6 +116,10 @@ fn calls_have_the_same_names_however_their_bytes_are_split() {
         (redis(), "AUTH|CLIENT SETNAME|EVALSHA 01234567|EXEC after SET|GET|MULTI|SET".to_owned()),
         (postgres(), format!("COMMIT after {deletion}|{deletion}|PREPARE {deletion}|login|startup")),
         (http(), "GET /orders/*/items|GET /socket|HEAD /health|POST /orders|exchange 5".to_owned()),
+        (later_protocols::mysql(), "CALL pay(?)|COMMIT after CALL pay(?)|INSERT INTO t VALUES (?)|PING|PREPARE SELECT a FROM t WHERE b = ?|SELECT a FROM t WHERE b = ?|login".to_owned()),
+        (later_protocols::mongodb(), "find *|hello|insert orders".to_owned()),
+        (later_protocols::amqp(), "basic.ack|basic.get|basic.publish|channel.open|confirm.select".to_owned()),
+        (later_protocols::grpc(), "/shop.Billing/Charge|/shop.Billing/Watch".to_owned()),
     ];
     for (conversation, expected) in cases {
         for size in [1, 2, 3, 7, 100, usize::MAX] {
@@ -218,18 +225,35 @@ fn a_reconnect_resets_the_old_connection_and_catches_one_call_of_a_pool() {
 
 #[test]
 fn every_name_of_a_damaged_conversation_is_a_point_that_reads_back() {
-    let mut random = ChaCha8Rng::seed_from_u64(1);
-    let conversations = [redis(), postgres(), http()];
-    for _ in 0..3000 {
+    damage_conversations(1, 5000);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn no_reader_fails_on_a_million_damaged_conversations() {
+    damage_conversations(2, 1_000_000);
+}
+
+fn damage_conversations(seed: u64, count: usize) {
+    use later_protocols::{amqp, grpc, mongodb, mysql};
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let conversations = [redis(), postgres(), http(), mysql(), mongodb(), amqp(), grpc()];
+    for _ in 0..count {
         let mut conversation = conversations.choose(&mut random).unwrap().clone();
         for _ in 0..random.random_range(1..4) {
             let turn = random.random_range(0..conversation.len());
             let bytes = &mut conversation[turn].1;
             let at = random.random_range(0..bytes.len().min(100));
-            bytes[at] = random.random();
+            match random.random_range(0..6) {
+                0 => bytes.truncate(at + 1),
+                1 => bytes.insert(at, random.random()),
+                2 => bytes[at] = *[0, 1, 0x7f, 0xfe, 0xff].choose(&mut random).unwrap(),
+                _ => bytes[at] = random.random(),
+            }
         }
-        held("after:call#3", &conversation);
-        for name in names(Opening::Missed, &conversation) {
+        let points = ["after:call#3", "after:call", "during:call(*)#2", "before:call(DELETE FROM u)"];
+        assert_ne!(held(points.choose(&mut random).unwrap(), &conversation).as_deref(), Some(""));
+        for name in names(*[Opening::Seen, Opening::Missed].choose(&mut random).unwrap(), &conversation) {
             let point = CallPoint { name: name.clone(), ..CallPoint::any() };
             assert!(point.to_string().parse::<CallPoint>().unwrap().names(&name), "{name:?}");
         }
@@ -240,7 +264,7 @@ fn every_name_of_a_damaged_conversation_is_a_point_that_reads_back() {
 fn a_point_is_read_as_people_type_it() {
     for (typed, read) in [
         (" after: call ( api -> db : COMMIT ) #2@restart", Ok("after:call(api->db: COMMIT)#2@restart")),
-        ("before:call(->db)#1", Ok("before:call(->db)")),
+        ("before:call(->db)#1", Ok("before:call(->db)#1")),
         ("before:call(SELECT f(a->b::text))", Ok("before:call(SELECT f(a->b::text))")),
         ("before:call()@reconnect", Ok("before:call@reconnect")),
         ("before:call(GET", Err(PointError::Unclosed)),
@@ -264,8 +288,10 @@ fn a_point_during_an_answer_holds_only_its_last_bytes() {
 #[test]
 fn a_name_without_its_secret_still_matches_the_call() {
     let call = "GET /hook/bot-Swordfish/send";
-    let mut report =
-        Report { caught: Some(Caught { ends: ends(), call: call.to_owned() }), ..Report::default() };
+    let mut report = Report {
+        caught: Some(Caught { ends: ends(), call: call.to_owned(), ..Caught::default() }),
+        ..Report::default()
+    };
     report.mask(&["swordFISH".to_owned(), "o".to_owned()]);
     let name = report.caught.unwrap().call;
     assert_eq!(name, "GET /hook/*/send");

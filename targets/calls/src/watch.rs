@@ -7,19 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::counts::{CallCount, Counts, Ends};
 use crate::gate::{Fate, Gate};
-use crate::point::{CallPoint, Prelude, Stage};
-
-/// Further calls of one request are not listed.
-const MAX_TRACE: usize = 600;
-
-/// The call that a step waits for.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Trap {
-    /// The call, and the moment in it.
-    pub point: CallPoint,
-    /// The connections on which it counts.
-    pub links: BTreeSet<Ends>,
-}
+use crate::point::{Prelude, Stage};
+use crate::trace::{Caught, Trace};
+use crate::trap::{Armed, Offer, Trap};
 
 /// What the nemesis asks of a watch. A number is the id of a step.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -51,15 +41,10 @@ pub struct Report {
     pub counts: Vec<CallCount>,
     /// The same one by one, in their order.
     pub trace: Vec<Caught>,
-}
-
-/// A call that is held.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Caught {
-    /// Who made it, and to whom.
-    pub ends: Ends,
-    /// Its name.
-    pub call: String,
+    /// The number of calls that the trace had no room for.
+    pub omitted: u64,
+    /// The links that have had a new connection or any bytes during the trace.
+    pub used: BTreeSet<Ends>,
 }
 
 /// Watches the calls of many connections. Its clones are the same watch.
@@ -68,23 +53,12 @@ pub struct Watch(Arc<Mutex<State>>);
 
 #[derive(Default)]
 pub(crate) struct State {
-    traps: BTreeMap<u64, Armed>,
+    pub(crate) traps: BTreeMap<u64, Armed>,
     resetting: BTreeMap<u64, Resetting>,
     pub(crate) counts: Counts,
-    /// `None` until it is first asked for.
-    trace: Option<Vec<Caught>>,
+    pub(crate) trace: Trace,
     /// The number of the next connection.
     pub(crate) connections: u64,
-}
-
-struct Armed {
-    trap: Trap,
-    /// The number of the first connection that is newer than the trap.
-    first_new: u64,
-    matches: u32,
-    resets: u64,
-    caught: Option<Caught>,
-    gate: Gate,
 }
 
 struct Resetting {
@@ -104,14 +78,8 @@ impl Resetting {
     }
 }
 
-impl Armed {
-    fn waits_on(&self, ends: &Ends) -> bool {
-        self.caught.is_none() && self.trap.links.contains(ends)
-    }
-
-    fn report(&self) -> Report {
-        Report { caught: self.caught.clone(), resets: self.resets, ..Report::default() }
-    }
+fn report(armed: &mut Armed) -> Report {
+    Report { caught: armed.ripe(), resets: armed.resets, ..Report::default() }
 }
 
 impl Watch {
@@ -124,8 +92,8 @@ impl Watch {
         let mut state = self.state();
         match order {
             Order::Arm(step, trap) => state.arm(*step, trap),
-            Order::Keep(step, ends) => match state.traps.get(step) {
-                Some(armed) if armed.caught.as_ref().is_some_and(|it| it.ends == *ends) => armed.report(),
+            Order::Keep(step, ends) => match state.traps.get_mut(step) {
+                Some(armed) if armed.caught.as_ref().is_some_and(|it| it.ends == *ends) => report(armed),
                 _ => state.resolve(*step, Fate::Pass),
             },
             Order::Resolve(step, fate) => state.resolve(*step, *fate),
@@ -137,7 +105,8 @@ impl Watch {
                 }
             }
             Order::TakeTrace => {
-                Report { trace: state.trace.replace(Vec::new()).unwrap_or_default(), ..Report::default() }
+                let Trace { calls, omitted, used, .. } = state.trace.take();
+                Report { trace: calls, omitted, used, ..Report::default() }
             }
             Order::TakeCounts => {
                 Report { counts: std::mem::take(&mut state.counts).listed(), ..Report::default() }
@@ -154,24 +123,16 @@ pub(crate) struct Wanted {
 
 impl State {
     fn arm(&mut self, step: u64, trap: &Trap) -> Report {
-        let new = || Armed {
-            trap: trap.clone(),
-            first_new: self.connections,
-            matches: 0,
-            resets: 0,
-            caught: None,
-            gate: Gate::default(),
-        };
-        self.traps.entry(step).or_insert_with(new).report()
+        report(self.traps.entry(step).or_insert_with(|| Armed::new(trap.clone(), self.connections)))
     }
 
     fn resolve(&mut self, step: u64, fate: Fate) -> Report {
         if let Some(Resetting { resets, .. }) = self.resetting.remove(&step) {
             return Report { resets, ..Report::default() };
         }
-        let Some(armed) = self.traps.remove(&step) else { return Report::default() };
+        let Some(mut armed) = self.traps.remove(&step) else { return Report::default() };
         armed.gate.decide(fate);
-        armed.report()
+        report(&mut armed)
     }
 
     /// Returns whether a trap needs this connection to be opened again, and counts the reset if so.
@@ -189,20 +150,12 @@ impl State {
         true
     }
 
-    /// Counts a call for each trap that names it. Later occurrences are wanted too, since one may get no answer.
-    pub(crate) fn offer(&mut self, ends: &Ends, call: &str) -> Option<Wanted> {
-        if let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < MAX_TRACE) {
-            trace.push(Caught { ends: ends.clone(), call: call.to_owned() });
-        }
+    /// Every trap counts the call, and the first that wants it gets it.
+    pub(crate) fn offer(&mut self, offer: &Offer<'_>) -> Option<Wanted> {
         let mut wanted = None;
         for (step, armed) in &mut self.traps {
-            let point = &armed.trap.point;
-            if !armed.waits_on(ends) || !point.names(call) {
-                continue;
-            }
-            armed.matches = armed.matches.saturating_add(1);
-            if armed.matches >= point.occurrence {
-                wanted.get_or_insert(Wanted { step: *step, stage: point.stage });
+            if armed.wants(offer) {
+                wanted.get_or_insert(Wanted { step: *step, stage: armed.trap.point.stage });
             }
         }
         wanted

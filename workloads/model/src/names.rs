@@ -10,4 +10,4 @@ pub const NODES: &str = "nodes";
 pub const GRANTED_BY: &str = "granted_by";
 
 /// The varieties of `network` that break single connections.
-pub const CONNECTION_FAULTS: [&str; 5] = ["cut", "reset", "half-open", "late", "close"];
+pub const CONNECTION_FAULTS: [&str; 6] = ["cut", "reset", "half-open", "late", "close", "status"];

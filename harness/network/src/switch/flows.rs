@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use calls::{Ends, Fate, Gate, Opening, Side, Tap, Verdict, Watch};
+use calls::{Ends, Fate, Gate, Opening, Side, Tap, Verdict, Watch, http_answer};
 
 use super::segment::{End, Segment};
 
@@ -88,6 +88,9 @@ impl<P> Flows<P> {
         // The tap may be about to hold another call.
         flow.settle(&mut self.due);
         flow.show(side, &segment, frame);
+        if let Some(tap) = flow.tap.as_mut().filter(|_| side == Side::Callee && segment.closes()) {
+            tap.end_answers();
+        }
         let Some(held) = &mut flow.held else {
             if segment.resets() || flow.streams.iter().all(|stream| stream.is_closed) {
                 flow.tap = None;
@@ -185,8 +188,18 @@ impl<P> Flow<P> {
                     Release::of(packet, Some(segment.end_of_stream_at(&frame, held.from)))
                 }
                 Some(segment) => {
-                    let onward = Some(segment.reset_for_receiver_at(held.from));
-                    Release { packet, onward, back: Some(segment.reset_for_sender()) }
+                    let mut onward = segment.reset_for_receiver_at(held.from);
+                    let mut back = segment.reset_for_sender();
+                    match (fate, held.side) {
+                        (Fate::Status(status), Side::Caller) => {
+                            back = segment.answered_with(&http_answer(status))
+                        }
+                        (Fate::Status(status), Side::Callee) => {
+                            onward = segment.ending_in(&http_answer(status), held.from)
+                        }
+                        _ => {}
+                    }
+                    Release { packet, onward: Some(onward), back: Some(back) }
                 }
                 None => Release::of(packet, None),
             });

@@ -114,6 +114,17 @@ impl Segment {
         frame
     }
 
+    /// Returns a frame in place of its own, with which the stream ends in `text` from `sequence` on.
+    pub(super) fn ending_in(&self, text: &[u8], sequence: u32) -> Vec<u8> {
+        forge(self.sender, self.receiver, [sequence, self.acknowledged], FIN | ACK, text)
+    }
+
+    /// Returns a frame for its sender, with which the opposite stream ends in `text`.
+    pub(super) fn answered_with(&self, text: &[u8]) -> Vec<u8> {
+        let received = self.sequence.wrapping_add((self.end - self.payload_at) as u32);
+        forge(self.receiver, self.sender, [self.acknowledged, received], FIN | ACK, text)
+    }
+
     /// Returns the frame that resets the receiver, in place of this segment.
     pub(super) fn reset_for_receiver(&self) -> Vec<u8> {
         self.reset_for_receiver_at(self.sequence)
@@ -133,6 +144,10 @@ impl Segment {
 
 /// Builds a reset. The kernel accepts it only with the sequence number that it expects next (RFC 5961).
 fn reset(from: End, to: End, sequence: u32) -> Vec<u8> {
+    forge(from, to, [sequence, 0], RST, &[])
+}
+
+fn forge(from: End, to: End, [sequence, acknowledged]: [u32; 2], flags: u8, payload: &[u8]) -> Vec<u8> {
     let mut ip = [0; IP_HEADER];
     ip[0] = 0x45;
     ip[8] = TIME_TO_LIVE;
@@ -140,12 +155,13 @@ fn reset(from: End, to: End, sequence: u32) -> Vec<u8> {
     ip[12..16].copy_from_slice(&from.ip);
     ip[16..].copy_from_slice(&to.ip);
 
-    let mut tcp = [0; TCP_HEADER];
+    let mut tcp = [&[0; TCP_HEADER], payload].concat();
     tcp[..2].copy_from_slice(&from.port.to_be_bytes());
     tcp[2..4].copy_from_slice(&to.port.to_be_bytes());
     tcp[4..8].copy_from_slice(&sequence.to_be_bytes());
+    tcp[8..12].copy_from_slice(&acknowledged.to_be_bytes());
     tcp[12] = (TCP_HEADER as u8 / 4) << 4;
-    tcp[13] = RST;
+    tcp[13] = flags;
     seal(&mut ip, &mut tcp);
 
     let ether_type = (libc::ETH_P_IP as u16).to_be_bytes();

@@ -135,4 +135,10 @@ pub(crate) struct DriveArgs {
     /// Keep the run and its report even if nothing has failed
     #[arg(long, help_heading = "Output")]
     pub(crate) keep: bool,
+    /// Fail a test whose fault nothing could notice, or has no place
+    #[arg(long, help_heading = "Tests")]
+    pub(crate) strict: bool,
+    /// Allow a logged error that has this text (repeatable)
+    #[arg(long, value_name = "TEXT", help_heading = "Tests", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) log_ignore: Vec<String>,
 }

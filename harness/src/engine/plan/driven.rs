@@ -41,6 +41,8 @@ pub(crate) struct Driven {
     pub(crate) link: Arc<TestLink>,
     /// The number that the tests have among the clients.
     pub(crate) client: u32,
+    /// Whether a warning about a fault fails its test.
+    pub(crate) is_strict: bool,
     outside: Arc<OutsideClient>,
     args: RunArgs,
 }
@@ -110,7 +112,12 @@ fn for_tests(typed: &RunArgs) -> Result<RunArgs, PlanError> {
 impl Plan {
     /// Builds the plan with a schedule of the faults that `--faults` announces, for the consent and the checks before
     /// the start. Call it before the sandbox is entered.
-    pub(crate) fn for_tests(typed: &RunArgs, link: &Arc<TestLink>, seed: u64) -> Result<Self, PlanError> {
+    pub(crate) fn for_tests(
+        typed: &RunArgs,
+        link: &Arc<TestLink>,
+        seed: u64,
+        is_strict: bool,
+    ) -> Result<Self, PlanError> {
         let args = for_tests(typed)?;
         let mut plan = Plan::build(&args, &rerun::program(), seed, Servers::Contact)?;
         if !plan.backend.kind().capabilities().has_sockets() {
@@ -135,8 +142,13 @@ impl Plan {
         let outside = OutsideClient::new(client).or_else(|error| {
             bad(format!("cannot open the ports for the test: {error}; raise `ulimit -n`"))
         })?;
-        plan.driven =
-            Some(Arc::new(Driven { link: Arc::clone(link), client, outside: Arc::new(outside), args }));
+        plan.driven = Some(Arc::new(Driven {
+            link: Arc::clone(link),
+            client,
+            is_strict,
+            outside: Arc::new(outside),
+            args,
+        }));
         Ok(plan)
     }
 

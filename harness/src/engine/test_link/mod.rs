@@ -69,6 +69,8 @@ pub(crate) struct Notes {
     /// The fingerprints of the failures that a test has been told.
     pub(crate) reported: BTreeSet<String>,
     pub(crate) last_faults: FaultsOfTest,
+    /// The errors that have told the current test that a fault did not happen.
+    pub(crate) complaints: Vec<String>,
     /// The classes of the faults that the tests have injected.
     pub(crate) classes: BTreeSet<&'static str>,
 }
@@ -190,6 +192,23 @@ impl TestLink {
     pub(crate) fn refuse(&self, id: u64, error: &dyn Display) {
         self.notes().unanswered.remove(&id);
         self.send(&json!({"id": id, "error": error.to_string()}));
+    }
+
+    /// Refuses a request in a way that the test cannot catch by accident.
+    pub(crate) fn complain(&self, id: u64, error: &str) {
+        let mut notes = self.notes();
+        notes.unanswered.remove(&id);
+        self.send(&json!({"id": id, "error": error, "complaint": notes.complaints.len()}));
+        notes.complaints.push(error.to_owned());
+    }
+
+    /// Returns the complaints that the test has not expected, and forgets all.
+    pub(crate) fn take_unexpected(&self, end: &Operation) -> Vec<String> {
+        let Operation::End { expected, .. } = end else { return Vec::new() };
+        let all = std::mem::take(&mut self.notes().complaints).into_iter().enumerate();
+        all.filter(|(at, _)| expected.as_ref().is_some_and(|it| !it.contains(at)))
+            .map(|(_, text)| text)
+            .collect()
     }
 
     /// The reader notices if the tests have gone.

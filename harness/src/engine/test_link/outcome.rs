@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use machines::exit::Exit;
 use results::explanation::Explanation;
-use results::internal::{Failure, Judgement, TestJudgement};
+use results::internal::{Failure, FailureKind, Judgement, ListedCall, ListedKind, TestJudgement};
 use results::run_results::RunResults;
 use results::store::file::REPORT;
 use results::text::visible;
@@ -14,6 +14,7 @@ use serde::Serialize;
 const MAX_FAILURES: usize = 3;
 const MAX_EXCERPT_LINES: usize = 12;
 const MAX_FAULTS: usize = 10;
+const MAX_CALLS: usize = 8;
 
 /// The faults of one test, as it wrote them.
 #[derive(Clone, Default, Serialize)]
@@ -21,6 +22,15 @@ pub(crate) struct FaultsOfTest {
     /// Those that were in force when it failed or ended.
     pub(crate) active: Vec<String>,
     pub(crate) healed: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+    /// Why one of them has tested nothing.
+    #[serde(skip)]
+    pub(crate) unverified: Vec<String>,
+    /// The lines on the failed trials of its block.
+    #[serde(skip)]
+    pub(crate) findings: Vec<String>,
+    #[serde(skip)]
+    pub(crate) calls: Vec<ListedCall>,
 }
 
 #[derive(Clone, Default, Serialize)]
@@ -34,9 +44,8 @@ pub(crate) struct Outcome {
     anomaly: Option<String>,
     #[serde(flatten)]
     faults: FaultsOfTest,
-    /// Whether a server has failed, or the harness.
-    #[serde(skip)]
-    has_other_failure: bool,
+    /// Whether a test may expect this result. It never expects that a server, a fault or the harness fails.
+    excusable: bool,
 }
 
 /// A run, or the part of it that one test took, after its check.
@@ -62,29 +71,33 @@ impl Outcome {
         } else {
             lines.extend(failures.iter().take(MAX_FAILURES).flat_map(|failure| describe(failure)));
         }
+        let is_untold = |text: &&String| !failures.iter().any(|failure| failure.sentence == **text);
+        lines.extend(faults.unverified.iter().filter(is_untold).take(MAX_FAILURES).cloned());
+        lines.extend(faults.findings.clone());
+        lines.extend(call_lines(&faults.calls));
         lines.extend(faults.lines());
         let report = std::path::absolute(dir.join(REPORT)).ok();
         lines.extend(report.iter().map(|path| format!("report: {}", path.display())));
         Outcome {
-            passed: of_test.passes(),
+            passed: of_test.passes() && faults.unverified.is_empty() && faults.findings.is_empty(),
             text: Vec::from_iter(lines.iter().map(|line| visible(line))).join("\n"),
             report,
             verdict: results.outcome(),
             anomaly: failures.first().map(|failure| failure.name.clone()),
+            excusable: !of_test.has_other_failure() && !has_ended_early && faults.unverified.is_empty(),
             faults,
-            has_other_failure: of_test.has_other_failure(),
         }
     }
 
     /// A test that has asked for the verdict may expect a violation. It does not expect a server's panic.
     pub(crate) fn leave_anomalies_to_test(&mut self) {
-        self.passed = !self.has_other_failure;
+        self.passed = self.excusable;
     }
 
     /// Fails the test for an error of the harness, without accusing the system.
     pub(crate) fn add_error(&mut self, error: &str) {
         self.passed = false;
-        self.has_other_failure = true;
+        self.excusable = false;
         self.text = format!("{}\n{}", visible(error), self.text);
     }
 
@@ -95,19 +108,34 @@ impl Outcome {
 
     /// For a run that has no results.
     pub(crate) fn of_error(text: String) -> Self {
-        Outcome {
-            text,
-            verdict: checkers::Verdict::Unknown.as_str(),
-            has_other_failure: true,
-            ..Outcome::default()
-        }
+        Outcome { text, verdict: checkers::Verdict::Unknown.as_str(), ..Outcome::default() }
     }
 }
 
 fn describe(failure: &Failure) -> impl Iterator<Item = String> {
     let excerpt = failure.excerpt.lines().take(MAX_EXCERPT_LINES);
     let indented = excerpt.map(|line| format!("    {}", line.replace('\t', "  ")));
-    [format!("{}: {}", failure.name, failure.sentence)].into_iter().chain(indented)
+    let remedy = (failure.kind == FailureKind::LogError).then(|| {
+        "if the server has handled this error, put a part of its text into the option `log_ignore`".to_owned()
+    });
+    [format!("{}: {}", failure.name, failure.sentence)].into_iter().chain(indented).chain(remedy)
+}
+
+fn call_lines(calls: &[ListedCall]) -> Vec<String> {
+    let telling = Vec::from_iter(calls.iter().filter(|call| call.kind != ListedKind::Preparation).cloned());
+    if !telling.iter().any(|call| call.kind == ListedKind::Call) {
+        return Vec::new();
+    }
+    let line = |ListedCall { kind, text, link, times }| match kind {
+        ListedKind::Fault => format!("  ! {text}"),
+        ListedKind::Gap => format!("    {text}"),
+        _ if times > 1 => format!("    {link}: {text} ({times} times)"),
+        _ => format!("    {link}: {text}"),
+    };
+    ["calls:".to_owned()]
+        .into_iter()
+        .chain(ListedCall::around_last_fault(telling, MAX_CALLS).into_iter().map(line))
+        .collect()
 }
 
 impl FaultsOfTest {

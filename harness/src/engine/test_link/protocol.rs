@@ -32,11 +32,20 @@ pub(crate) enum Operation {
         aborted: bool,
     },
     Recover,
+    Block,
+    Leave,
+    Trial {
+        failure: Option<ReportedFailure>,
+        #[serde(default)]
+        hung: bool,
+    },
     Verdict,
     End {
         failure: Option<ReportedFailure>,
         #[serde(default)]
         stop: bool,
+        /// The complaints that the test has caught on purpose. The libraries of 0.5.0 do not say.
+        expected: Option<Vec<usize>>,
     },
     Stop,
 }

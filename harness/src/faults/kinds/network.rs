@@ -13,6 +13,8 @@ pub const VARIETIES: &[Variety] = &varieties::<_, { TABLE.len() }>(TABLE);
 pub(crate) const CUT: &str = "cut";
 pub(crate) const RESET: &str = "reset";
 pub(crate) const CLOSE: &str = "close";
+pub(crate) const STATUS: &str = "status";
+pub(crate) const DEFAULT_STATUS: u16 = 503;
 pub(crate) const HALF_OPEN: &str = "half-open";
 pub(crate) const LATE: &str = "late";
 
@@ -145,6 +147,12 @@ const TABLE: &[Definition<Draw<Conditions>>] = &[
     Definition::opt_in(CLOSE, "ends one connection in order, at the call that --when names", None, |_, _| {
         losing(1.0)
     }),
+    Definition::opt_in(
+        STATUS,
+        "answers the HTTP call that --when names with this status, or with 503",
+        Some(Unit::Count),
+        |_, _| losing(1.0),
+    ),
 ];
 
 /// Returns what a variety holds back in place of applying its conditions, if anything.

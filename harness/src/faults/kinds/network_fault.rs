@@ -6,7 +6,7 @@
 use machines::nodes::links::{NO_MESSAGES, NO_PACKETS};
 use network::{Conditions, Delay};
 
-use super::network::{CLOSE, CUT, HALF_OPEN, HOLDS_LINKS, HOLDS_MESSAGES, LATE, RESET, VARIETIES};
+use super::network::{CLOSE, CUT, HALF_OPEN, HOLDS_LINKS, HOLDS_MESSAGES, LATE, RESET, STATUS, VARIETIES};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum NetworkFault {
@@ -32,6 +32,8 @@ pub(crate) enum NetworkFault {
     Late { share: f64, delay: Option<Delay>, is_one_at_a_time: bool },
     /// The connection of one call ends in order.
     Close,
+    /// One call of HTTP gets the status of its step, in place of its answer.
+    Status,
 }
 
 /// What the traffic of a fault passes through.
@@ -65,6 +67,7 @@ impl NetworkFault {
                 is_one_at_a_time: late_share.is_none(),
             },
             CLOSE => Self::Close,
+            STATUS => Self::Status,
             _ if HOLDS_LINKS.contains(&variety) => Self::HoldLink,
             _ if HOLDS_MESSAGES.contains(&variety) => Self::HoldMessages,
             // A schedule may give any name to its conditions, which each carrier checks.
@@ -81,7 +84,7 @@ impl NetworkFault {
     pub(crate) fn acts_on_connections(self) -> bool {
         use NetworkFault::*;
         match self {
-            Cut | Reset { .. } | HalfOpen { .. } | Late { .. } | Close => true,
+            Cut | Reset { .. } | HalfOpen { .. } | Late { .. } | Close | Status => true,
             Slow(_) | Reorder(_) | Damage | Duplicate(_) | HoldLink | HoldMessages => false,
         }
     }
@@ -92,6 +95,7 @@ impl NetworkFault {
         match self {
             Reset { .. } => Some(AtCall::Reset),
             Close => Some(AtCall::Close),
+            Status => Some(AtCall::Status),
             Late { .. } => Some(AtCall::Keep),
             Cut
             | HalfOpen { .. }
@@ -105,11 +109,12 @@ impl NetworkFault {
     }
 }
 
-/// What happens to a held call. Every carrier that sees calls can do each.
+/// What happens to a held call.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AtCall {
     Reset,
     Close,
+    Status,
     Keep,
 }
 
@@ -120,7 +125,7 @@ impl Carrier {
         use NetworkFault::*;
         match (self, fault) {
             (_, HoldMessages) => Some(NO_MESSAGES),
-            (Switch | Proxy | Relays | Queue, Slow(_) | Reset { .. } | Close)
+            (Switch | Proxy | Relays | Queue, Slow(_) | Reset { .. } | Close | Status)
             | (Switch | Proxy | Relays, Cut | HalfOpen { .. } | Late { .. })
             | (Switch | Proxy | Queue, Reorder(_))
             | (Switch | Relays, HoldLink)

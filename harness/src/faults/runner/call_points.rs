@@ -8,7 +8,7 @@
 //! | The calls and outages that a hunt tries next, and the runs that go on beside its jobs | `harness/src/drivers/hunt/own_code/`, `harness/src/drivers/hunt/lanes.rs` |
 
 use std::collections::BTreeSet;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use calls::{CallPoint, Caught, Ends, Fate, Order, Prelude, Report, Stage, Trap, Watch};
@@ -23,10 +23,11 @@ use tokio::time::Instant;
 use super::FaultRunner;
 use super::clients::Victim;
 use super::events::{POINT, RESTART, prelude_event};
+use super::journal::{Journal, Mark};
 use super::outcome::{Healing, Injection};
 use crate::faults::call_links::{CallLinks, is_of_client};
-use crate::faults::kinds::network::{LATE, RESET};
-use crate::faults::kinds::network_fault::AtCall;
+use crate::faults::kinds::network::{DEFAULT_STATUS, LATE, RESET};
+use crate::faults::kinds::network_fault::{AtCall, NetworkFault};
 use crate::faults::{Fault, NodeSelector, Step, Trigger};
 
 /// The file of a run that says how often each call was made during the load.
@@ -46,6 +47,7 @@ pub(super) struct CallPoints {
     /// Why the calls between roles cannot be seen.
     obstacle: OnceLock<String>,
     secrets: OnceLock<Vec<String>>,
+    pub(super) journal: Mutex<Journal>,
 }
 
 impl FaultRunner {
@@ -55,7 +57,12 @@ impl FaultRunner {
         let CallPoints { watch, obstacle, .. } = &self.call_points;
         if let Some(proxy) = proxy {
             let nodes = links.nodes.clone();
+            let test = self.outside_client;
             proxy.watch_calls(watch.clone(), move |link| {
+                // A workload in the background must not take the fault that a test has set for its own call.
+                if test.is_some_and(|test| link.client != test) {
+                    return None;
+                }
                 Some(Ends {
                     caller: network::client_name(link.client),
                     callee: nodes.get(link.server?)?.clone(),
@@ -84,7 +91,7 @@ impl FaultRunner {
         }
     }
 
-    pub(super) fn call_links(&self) -> &CallLinks {
+    pub(crate) fn call_links(&self) -> &CallLinks {
         self.call_points.links.get_or_init(CallLinks::default)
     }
 
@@ -100,9 +107,19 @@ impl FaultRunner {
             joined.resets += report.resets;
             joined.counts.extend(report.counts);
             joined.trace.extend(report.trace);
+            joined.omitted += report.omitted;
+            joined.used.extend(report.used);
         }
         joined.mask(self.call_points.secrets.get().map_or(&[], Vec::as_slice));
         joined
+    }
+
+    pub(super) fn trap_of(&self, step: &Step, point: &CallPoint) -> Trap {
+        Trap {
+            needs_http: step.network_fault() == Some(NetworkFault::Status),
+            takes_waiting: self.watchers.has(step.id),
+            ..Trap::new(point.clone(), self.call_links().of_step(step, point))
+        }
     }
 
     /// Waits until a call reaches the point, and aims the step's fault at it. The error skips the step.
@@ -113,11 +130,7 @@ impl FaultRunner {
         stop: &watch::Receiver<bool>,
     ) -> Result<Caught, Injection> {
         let links = self.call_links();
-        let mut trap = Trap { point: point.clone(), links: links.of_step(step, point) };
-        // A workload in the background must not take the fault that a test has set for its own call.
-        if let Some(test) = self.outside_client {
-            trap.links.retain(|ends| client_number(&ends.caller).is_none_or(|client| client == test));
-        }
+        let mut trap = self.trap_of(step, point);
         if let Some(obstacle) =
             self.call_points.obstacle.get().filter(|_| !trap.links.iter().any(is_of_client))
         {
@@ -126,14 +139,12 @@ impl FaultRunner {
         if point.prelude == Prelude::Restart {
             self.restart_caller(step, &mut trap).await?;
         }
-        if self.watchers.has(step.id) {
-            self.order(Order::TakeTrace).await;
-        }
+        let armed_at = if self.watchers.has(step.id) { Some(self.mark_journal().await) } else { None };
         let Some(caught) = self.await_call(step, &trap, stop).await else {
             return Err(Injection::Skipped(format!(
                 "the trigger `{point}` did not occur on {}; {}",
                 links.describe(&trap.links),
-                self.other_calls(step, &trap).await
+                self.other_calls(&trap, armed_at).await
             )));
         };
         aim(step, &caught.ends, links);
@@ -148,17 +159,32 @@ impl FaultRunner {
     }
 
     /// Says which calls were made instead. A caller who waits for the step cannot read the file yet.
-    async fn other_calls(&self, step: &Step, trap: &Trap) -> String {
-        if !self.watchers.has(step.id) {
-            return format!("{NETWORK_CALLS} lists the calls");
-        }
-        let trace = self.order(Order::TakeTrace).await.trace;
-        let on_links = trace.iter().filter(|caught| trap.links.contains(&caught.ends));
-        let names = BTreeSet::from_iter(on_links.map(|caught| format!("`{}`", caught.call)));
-        match Vec::from_iter(names.into_iter().take(MAX_NAMED_CALLS)).join(", ") {
-            none if none.is_empty() => "no call was made".to_owned(),
-            names => format!("the calls were {names}"),
-        }
+    async fn other_calls(&self, trap: &Trap, armed_at: Option<Mark>) -> String {
+        let Some(armed_at) = armed_at else { return format!("{NETWORK_CALLS} lists the calls") };
+        self.mark_journal().await;
+        let journal = self.journal();
+        let calls =
+            Vec::from_iter(journal.since(armed_at).iter().filter(|call| trap.links.contains(&call.ends)));
+        let point = &trap.point;
+        let meant = calls
+            .iter()
+            .filter(|it| point.names(&it.call) && !it.is_preparation)
+            .nth(point.occurrence as usize - 1);
+        let hint = match meant {
+            _ if calls.is_empty() => return "no call was made".to_owned(),
+            _ if trap.needs_http => "; only HTTP/1 without TLS can get a status",
+            Some(call) if call.is_one_way => "; that call has no answer, so use `before:`",
+            Some(_) if point.stage != Stage::Before => "; no final answer came",
+            _ if calls.iter().any(|call| call.is_uncertain) => {
+                "; TLS and unknown protocols have no other names"
+            }
+            _ if point.name.is_empty() && point.occurrence == 1 => {
+                "; a handshake or a heartbeat counts only if the point names it"
+            }
+            _ => "",
+        };
+        let names = BTreeSet::from_iter(calls.iter().map(|caught| format!("`{}`", caught.call)));
+        format!("the calls were {}{hint}", Vec::from_iter(names.into_iter().take(MAX_NAMED_CALLS)).join(", "))
     }
 
     async fn await_call(&self, step: &Step, trap: &Trap, stop: &watch::Receiver<bool>) -> Option<Caught> {
@@ -213,7 +239,8 @@ impl FaultRunner {
     /// Lets a replay wait for the same call as a step that took any.
     fn name_point(&self, id: u64, point: &CallPoint, caught: &Caught) {
         if let Some(step) = self.begun().iter_mut().rfind(|step| step.id == id) {
-            let named = CallPoint { name: caught.call.clone(), occurrence: 1, ..point.clone() };
+            let named =
+                CallPoint { name: caught.call.clone(), occurrence: 1, has_number: false, ..point.clone() };
             step.after = Some(Trigger::Call(named));
         }
     }
@@ -231,6 +258,10 @@ impl FaultRunner {
             _ => match step.network_fault()?.at_call()? {
                 AtCall::Reset => (Order::Resolve(step.id, Fate::Reset), "connections_reset"),
                 AtCall::Close => (Order::Resolve(step.id, Fate::Close), "connections_closed"),
+                AtCall::Status => (
+                    Order::Resolve(step.id, Fate::Status(step.status.unwrap_or(DEFAULT_STATUS))),
+                    "calls_answered",
+                ),
                 AtCall::Keep => (Order::Keep(step.id, caught.ends.clone()), "calls_held"),
             },
         };
@@ -268,6 +299,7 @@ impl FaultRunner {
                 name: caught.call,
                 was_answered: point.stage != Stage::Before,
                 was_partly_delivered: point.stage == Stage::During,
+                is_uncertain: caught.is_uncertain,
             };
             evidence.insert(POINT.to_owned(), json!(point));
             evidence.insert(NETWORK_CALL.to_owned(), json!(call));

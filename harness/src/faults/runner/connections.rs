@@ -115,13 +115,14 @@ impl ConnectionFaults {
         self.proxy.inject(step.id, rule);
     }
 
-    /// Ends what [`Self::extend_to`] has begun, and adds its effect to the evidence.
-    pub(super) async fn end_extension(&self, id: u64, healing: &mut Healing) {
+    /// Ends what [`Self::extend_to`] has begun, and adds its effect to the evidence. Returns whether it had one.
+    pub(super) async fn end_extension(&self, id: u64, healing: &mut Healing) -> bool {
         let counts = self.proxy.heal(id).await.counts;
         if let Some(evidence) = healing.evidence.as_object_mut().filter(|_| !counts.is_empty()) {
             evidence.remove(results::nemesis::NO_EFFECT);
             evidence.insert("on_connections_of_test".to_owned(), json!(counts));
         }
+        !counts.is_empty()
     }
 
     /// Lets the proxy refuse connections to the nodes that `stopping` brings down.

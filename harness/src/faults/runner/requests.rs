@@ -114,11 +114,7 @@ impl FaultRunner {
             };
             let point = call_point(call, if point.is_after { Stage::After } else { Stage::Before });
             step.after = Some(Trigger::Call(point.clone()));
-            self.order(Order::Arm(
-                step.id,
-                Trap { links: links.of_step(step, &point), point: point.clone() },
-            ))
-            .await;
+            self.order(Order::Arm(step.id, self.trap_of(step, &point))).await;
             let _ = armed.send(());
             if let Ok(caught) = self.catch_call(step, &point, &has_ended).await {
                 return Ok(Some(caught));
@@ -163,10 +159,7 @@ impl FaultRunner {
         links.retain(|ends| {
             all.role_of(&ends.caller) == call.caller && all.role_of(&ends.callee) == call.callee
         });
-        self.order(Order::Arm(HOLD, Trap { point: call_point(call, Stage::Before), links }))
-            .await
-            .caught
-            .is_some()
+        self.order(Order::Arm(HOLD, Trap::new(call_point(call, Stage::Before), links))).await.caught.is_some()
     }
 
     pub(crate) async fn end_hold(&self) {

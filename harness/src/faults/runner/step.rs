@@ -214,7 +214,8 @@ impl FaultRunner {
         };
         self.heal_files(&step, &fault, &mut healing).await;
         if let Some(connections) = self.own_connections.as_ref().filter(|_| self.outside_client.is_some()) {
-            connections.end_extension(step.id, &mut healing).await;
+            let has_met_test = connections.end_extension(step.id, &mut healing).await;
+            self.watchers.note(step.id, |state| state.has_met_test = has_met_test);
         }
         if let Some(connections) = &self.own_connections {
             connections.reopen().await;

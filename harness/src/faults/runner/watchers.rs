@@ -14,6 +14,8 @@ pub(crate) struct StepState {
     /// Set once its effect is verified.
     pub(crate) evidence: Option<Json>,
     pub(crate) nodes: Vec<String>,
+    /// Whether a fault on links has also affected a connection of the tests.
+    pub(crate) has_met_test: bool,
     pub(crate) problem: Option<Problem>,
     pub(crate) has_ended: bool,
 }

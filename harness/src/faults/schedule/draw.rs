@@ -144,7 +144,9 @@ fn draw_standard_tracks(options: &ScheduleOptions, nodes: &[String], seed: u64) 
 }
 
 fn step_of(request: &Request, at_ms: u64, for_ms: u64, fault: Fault) -> Step {
+    let amount = if let FaultSpec::OnNodes(spec) = &request.spec { spec.amount } else { None };
     Step {
+        status: amount.filter(|_| fault.kind() == crate::faults::kinds::network::STATUS).map(|it| it as u16),
         among: request.place.clone(),
         full_length: request.settings.length_ms.is_some(),
         share: request.settings.share,

@@ -222,6 +222,9 @@ fn assemble(
     let nodes = Nodes::of(&plan);
     data["nodes"] = data["plan"]["nodes"].clone();
     data["workers"] = super::workers::json(history, &log, &plan, scale);
+    let tests = crate::record::user_tests::TestEvent::all(&log);
+    let shown_test = tests.iter().find(|test| test.failure.is_some()).or(tests.last());
+    data["test"] = json!(shown_test.map(|test| json!({"name": test.name, "calls": test.calls})));
     data["errors"] = errors::json(history, &nodes);
     data["overview"] = super::overview::json(results, overview, &nodes);
     data["explanation"] = json!(overview.explanation());

@@ -22,6 +22,9 @@ pub struct CaughtCall {
     pub was_answered: bool,
     /// Whether only the end of that answer was held.
     pub was_partly_delivered: bool,
+    /// Whether the bytes did not show that the callee had finished it, as under TLS or in an endless stream.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_uncertain: bool,
 }
 
 impl CaughtCall {
@@ -38,6 +41,10 @@ impl fmt::Display for CaughtCall {
             true if self.was_partly_delivered => {
                 write!(f, "before {caller} got the end of the answer to `{name}` from {callee}")
             }
+            true if self.is_uncertain => write!(
+                f,
+                "before {caller} got an answer to `{name}` from {callee}, which may not have finished"
+            ),
             true => write!(f, "before {caller} got the answer to `{name}` from {callee}"),
             false => write!(f, "before {callee} got `{name}` from {caller}"),
         }

@@ -1,19 +1,24 @@
 //! Follows HTTP/1.0 and 1.1. A call is named by its method and route.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use httparse::{EMPTY_HEADER, Header, Request, Response, Status};
 
+use super::call::{Call, Due, Meaning, Piece, STREAM_PATIENCE, Text, Turns};
 use super::input::Input;
-use super::{Call, Protocol, route};
+use super::{Family, MAX_UNANSWERED, Protocol, route};
 
 const METHODS: [&str; 7] = ["GET ", "HEAD ", "POST ", "PUT ", "PATCH ", "DELETE ", "OPTIONS "];
 /// A connection beyond one of these limits gets the numbers of its exchanges.
 const MAX_HEAD_BYTES: usize = 64 << 10;
 const MAX_HEADERS: usize = 128;
-const MAX_UNANSWERED: usize = 10_000;
-const CONTINUE: u16 = 100;
 const SWITCHING_PROTOCOLS: u16 = 101;
+/// These redirects repeat the request. After the others, the server has acted.
+const SEND_AGAIN: [u16; 2] = [307, 308];
+const STATUS_DIGITS: std::ops::Range<usize> = 9..12;
+/// A server that knows the length of its body has usually finished, but may send it only once its head has arrived.
+const BODY_PATIENCE: Duration = Duration::from_millis(500);
 
 pub(super) fn begins(bytes: &[u8]) -> bool {
     let has_target = |rest: &[u8]| rest.starts_with(b"/") || rest.starts_with(b"http://");
@@ -30,6 +35,9 @@ enum Part {
     Chunk(usize),
     Trailer,
 }
+
+/// A body without a length ends with its connection.
+const UNTIL_CLOSED: Part = Part::Body(usize::MAX);
 
 #[derive(Default)]
 struct Messages {
@@ -107,51 +115,70 @@ fn declared_body(headers: &[Header<'_>]) -> Option<Part> {
     }
 }
 
-/// An answer that is due.
-#[derive(Clone, Copy, PartialEq)]
-enum Due {
-    Continue,
-    OnlyHead,
-    Whole,
+pub(super) fn call(method: &str, target: &str, start: usize, due: Due) -> Call {
+    let path = target.split('?').next().unwrap_or_default();
+    let text = Text::Words(vec![format!("{method} {path}"), format!("{method} {target}"), path.to_owned()]);
+    Call { text, ..Call::new(format!("{method:.16} {}", route::of_target(target)), start, due) }
 }
 
 #[derive(Default)]
 pub(super) struct Http {
     requests: Messages,
     answers: Messages,
-    unanswered: VecDeque<Due>,
+    turns: Turns,
+    /// For each call under way, whether its answer has no body.
+    only_heads: VecDeque<bool>,
+    /// That of the latest complete head.
+    status: u16,
+}
+
+fn is_final(status: u16) -> bool {
+    status >= 200 && !SEND_AGAIN.contains(&status)
 }
 
 impl Http {
     fn read_request(&mut self, head: &[u8], start: usize) -> Option<Call> {
         let mut headers = [EMPTY_HEADER; MAX_HEADERS];
         let mut request = Request::new(&mut headers);
-        request.parse(head).ok().filter(|_| self.unanswered.len() < MAX_UNANSWERED)?;
+        request.parse(head).ok().filter(|_| self.only_heads.len() < MAX_UNANSWERED)?;
         let method = request.method?;
         self.requests.part = declared_body(request.headers).unwrap_or(Part::Head);
-        self.unanswered.extend(header(request.headers, "expect").map(|_| Due::Continue));
-        let answers_ahead = self.unanswered.len();
-        self.unanswered.push_back(if method == "HEAD" { Due::OnlyHead } else { Due::Whole });
-        Some(Call { name: format!("{method:.16} {}", route::of_target(request.path?)), start, answers_ahead })
+        self.only_heads.push_back(method == "HEAD");
+        Some(call(method, request.path?, start, Due::Answer(self.turns.ask())))
     }
 
-    /// Returns the status.
-    fn read_response(&mut self, head: &[u8]) -> Option<u16> {
+    fn read_response(&mut self, head: &[u8]) -> Option<()> {
         let mut headers = [EMPTY_HEADER; MAX_HEADERS];
         let mut response = Response::new(&mut headers);
         response.parse(head).ok()?;
-        let status = response.code.filter(|status| *status != SWITCHING_PROTOCOLS)?;
-        let has_body =
-            !matches!(status, ..200 | 204 | 304) && self.unanswered.front() != Some(&Due::OnlyHead);
-        if has_body {
-            // Without a length, the body ends with the connection.
-            self.answers.part = declared_body(response.headers).unwrap_or(Part::Body(usize::MAX));
+        self.status = response.code.filter(|status| *status != SWITCHING_PROTOCOLS)?;
+        if !matches!(self.status, ..200 | 204 | 304) && self.only_heads.front() != Some(&true) {
+            self.answers.part = declared_body(response.headers).unwrap_or(UNTIL_CLOSED);
         }
-        Some(status)
+        Some(())
+    }
+
+    fn meaning_of_head(&self) -> Option<Meaning> {
+        match self.answers.part {
+            _ if SEND_AGAIN.contains(&self.status) => Some(Meaning::Again),
+            Part::Head => None,
+            Part::ChunkSize | UNTIL_CLOSED => Some(Meaning::Promise(STREAM_PATIENCE)),
+            _ => Some(Meaning::Promise(BODY_PATIENCE)),
+        }
+    }
+
+    /// Some servers write their status line alone.
+    fn status_of_partial_head(&self) -> Option<u16> {
+        let digits = self.answers.text.get(STATUS_DIGITS).filter(|_| self.answers.part == Part::Head)?;
+        str::from_utf8(digits).ok()?.parse().ok()
     }
 }
 
 impl Protocol for Http {
+    fn family(&self) -> Family {
+        Family::Http
+    }
+
     /// A client notices half a head, but may accept a body without its last byte.
     fn longest_tail(&self) -> usize {
         1 + "\r\n0\r\n\r\n".len()
@@ -168,31 +195,34 @@ impl Protocol for Http {
         Some(calls)
     }
 
-    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<usize>> {
+    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<Piece>> {
         let mut input = Input::new(bytes);
-        let mut ends = Vec::new();
+        let mut pieces = Vec::new();
+        let mut start = 0;
         while !input.is_empty() {
-            let has_ended = match self.answers.advance(&mut input)? {
-                Progress::Partial => false,
-                Progress::End => true,
+            match self.answers.advance(&mut input)? {
+                Progress::Partial => continue,
+                Progress::End => {}
                 Progress::Head(head) => {
-                    let status = self.read_response(&head)?;
-                    // A server may answer at once instead of asking for the body.
-                    if self.unanswered.pop_front_if(|due| *due == Due::Continue).is_some() {
-                        ends.push(if status == CONTINUE {
-                            input.at
-                        } else {
-                            input.at.saturating_sub(head.len())
-                        });
-                    }
-                    status >= 200 && self.answers.part == Part::Head
+                    self.read_response(&head)?;
+                    pieces.extend(
+                        self.meaning_of_head().map(|it| Piece::new(self.turns.answered, start..input.at, it)),
+                    );
                 }
-            };
-            if has_ended {
-                self.unanswered.pop_front();
-                ends.push(input.at);
             }
+            if self.answers.part != Part::Head {
+                continue;
+            }
+            if self.status >= 200 {
+                self.only_heads.pop_front();
+                pieces
+                    .extend(self.turns.answer().map(|turn| Piece::new(turn, start..input.at, Meaning::End)));
+            }
+            start = input.at;
         }
-        Some(ends)
+        if self.status_of_partial_head().is_some_and(is_final) {
+            pieces.push(Piece::new(self.turns.answered, start..input.at, Meaning::Promise(BODY_PATIENCE)));
+        }
+        Some(pieces)
     }
 }

@@ -1,27 +1,41 @@
 //! Finds where each call begins and each answer ends.
 //!
-//! `httparse` reads the heads of HTTP, and `squawk-lexer` reads SQL. The crates that decode Redis and PostgreSQL
-//! messages need each message whole, so the lengths are followed here, and a large body takes no memory.
+//! `httparse` reads the heads of HTTP/1, `loona-hpack` those of HTTP/2, and `squawk-lexer` reads SQL. The crates that
+//! decode the other protocols need each message whole, so the lengths are followed here, and a large body takes no
+//! memory.
 //!
 //! | module | contents |
 //! |---|---|
-//! | `redis`, `postgres`, `http` | one protocol each |
+//! | `call` | **start here**: what a reader finds |
+//! | `redis`, `postgres`, `mysql`, `mongodb`, `amqp`, `http`, `http2` | one protocol each |
+//! | `sql` | the statements of one connection |
 //! | `statement`, `route` | the name of a statement or a path, without its values |
-//! | `input` | lines and fields that arrive in pieces |
+//! | `input`, `frames` | lines, fields and messages that arrive in pieces |
 //!
-//! A new protocol needs a file here, a case in `recognize`, and its reads and preparations in `nature.rs`.
+//! A new protocol needs a file here, a case in `recognize`, its reads in `nature.rs`, and rows in `ci/calls`.
 
+mod amqp;
+pub(crate) mod call;
+mod frames;
 mod http;
+mod http2;
 mod input;
+mod mongodb;
+mod mysql;
 mod postgres;
 mod redis;
 pub(crate) mod route;
+mod sql;
 mod statement;
+
+use call::{Call, Due, Piece};
 
 /// The first word in the name of a call that cannot be read.
 pub(crate) const EXCHANGE: &str = "exchange";
 /// The exchanges of a connection have their own names up to this one, which covers a login and a subscription.
 const NUMBERED_EXCHANGES: u32 = 12;
+/// A connection with more calls under way gets the numbers of its exchanges.
+const MAX_UNANSWERED: usize = 10_000;
 
 /// Whether a tap has seen its connection from the first byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,26 +46,41 @@ pub enum Opening {
     Missed,
 }
 
-/// A call, at the moment when its name is known. That is before the callee has all of it.
-pub(crate) struct Call {
-    pub(crate) name: String,
-    /// Where it begins in the latest bytes, or 0 if it began earlier.
-    pub(crate) start: usize,
-    /// The number of answers that end before its own begins.
-    pub(crate) answers_ahead: usize,
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Family {
+    Redis,
+    Postgres,
+    Http,
+    /// Version 0.5.0 had no names for it, so the points of that version count its exchanges.
+    Later,
 }
 
 /// `None` stands for bytes that are not of this protocol.
 trait Protocol: Send {
     fn requests(&mut self, bytes: &[u8]) -> Option<Vec<Call>>;
 
-    /// Returns the offsets at which answers end.
-    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<usize>>;
+    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<Piece>>;
+
+    fn family(&self) -> Family {
+        Family::Later
+    }
 
     /// Returns the most bytes that `during:` takes from an answer.
     fn longest_tail(&self) -> usize {
         usize::MAX
     }
+
+    /// Returns whether the callee's latest answer has left a transaction open.
+    fn is_in_transaction(&self) -> bool {
+        false
+    }
+}
+
+/// The calls in some bytes.
+pub(crate) struct Requests {
+    pub(crate) calls: Vec<Call>,
+    /// The same bytes as an exchange, if they begin one and their family is [`Family::Later`].
+    pub(crate) exchange: Option<Call>,
 }
 
 /// Reads one connection. Without a known protocol, a call is all that the caller sends between two answers.
@@ -68,7 +97,7 @@ impl Reader {
         Reader { opening, protocol: None, exchanges, is_answered: true }
     }
 
-    pub(crate) fn requests(&mut self, bytes: &[u8]) -> Vec<Call> {
+    pub(crate) fn requests(&mut self, bytes: &[u8]) -> Requests {
         let begins_exchange = std::mem::take(&mut self.is_answered);
         // Later in a stream, the payload of another protocol could look like a call, and become a name.
         let may_recognize = self.exchanges == 0 || self.opening == Opening::Missed;
@@ -77,44 +106,63 @@ impl Reader {
         }
         self.exchanges = self.exchanges.saturating_add(u32::from(begins_exchange));
         if let Some(calls) = self.protocol.as_mut().and_then(|protocol| protocol.requests(bytes)) {
-            return calls;
+            let has_exchange = begins_exchange && self.family() == Some(Family::Later);
+            return Requests { calls, exchange: has_exchange.then(|| self.exchange(bytes)) };
         }
         self.protocol = None;
-        Vec::from_iter(begins_exchange.then(|| Call { name: self.exchange(), start: 0, answers_ahead: 0 }))
+        Requests { calls: Vec::from_iter(begins_exchange.then(|| self.exchange(bytes))), exchange: None }
     }
 
-    pub(crate) fn answers(&mut self, bytes: &[u8]) -> Vec<usize> {
+    pub(crate) fn answers(&mut self, bytes: &[u8]) -> Vec<Piece> {
         self.is_answered = true;
-        let ends = self.protocol.as_mut().and_then(|protocol| protocol.answers(bytes));
-        if ends.is_none() {
+        if self.exchanges == 0 && mysql::is_greeting(bytes) {
+            self.protocol = Some(Box::<mysql::Mysql>::default());
+        }
+        let pieces = self.protocol.as_mut().and_then(|protocol| protocol.answers(bytes));
+        if pieces.is_none() {
             self.protocol = None;
         }
-        ends.unwrap_or_default()
+        pieces.unwrap_or_default()
     }
 
-    /// Returns whether it can tell where an answer ends.
-    pub(crate) fn knows_protocol(&self) -> bool {
-        self.protocol.is_some()
+    /// Returns `None` if it cannot tell where an answer ends.
+    pub(crate) fn family(&self) -> Option<Family> {
+        self.protocol.as_ref().map(|protocol| protocol.family())
     }
 
     pub(crate) fn longest_tail(&self) -> usize {
         self.protocol.as_ref().map_or(usize::MAX, |protocol| protocol.longest_tail())
     }
 
-    fn exchange(&self) -> String {
-        match self.exchanges {
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.protocol.as_ref().is_some_and(|protocol| protocol.is_in_transaction())
+    }
+
+    fn exchange(&self, bytes: &[u8]) -> Call {
+        let name = match self.exchanges {
             number @ ..=NUMBERED_EXCHANGES => format!("{EXCHANGE} {number}"),
             _ => format!("{EXCHANGE} {}+", NUMBERED_EXCHANGES + 1),
-        }
+        };
+        // The later messages of a TLS handshake can share their exchange with a request.
+        let is_client_hello = matches!(bytes, [0x16, 3, _, _, _, 1, ..]);
+        Call { is_preparation: is_client_hello, ..Call::new(name, 0, Due::NextBytes) }
     }
 }
 
 fn recognize(bytes: &[u8], opening: Opening) -> Option<Box<dyn Protocol>> {
-    if redis::begins(bytes) {
-        return Some(Box::<redis::Redis>::default());
-    }
-    if http::begins(bytes) {
-        return Some(Box::<http::Http>::default());
-    }
-    Some(Box::new(postgres::Postgres::recognize(bytes, opening)?))
+    Some(if redis::begins(bytes) {
+        Box::<redis::Redis>::default()
+    } else if http::begins(bytes) {
+        Box::<http::Http>::default()
+    } else if http2::begins(bytes) {
+        Box::<http2::Http2>::default()
+    } else if mongodb::begins(bytes) {
+        Box::<mongodb::Mongodb>::default()
+    } else if amqp::begins(bytes) {
+        Box::<amqp::Amqp>::default()
+    } else if opening == Opening::Missed && mysql::is_statement(bytes) {
+        Box::new(mysql::Mysql::after_login())
+    } else {
+        Box::new(postgres::Postgres::recognize(bytes, opening)?)
+    })
 }

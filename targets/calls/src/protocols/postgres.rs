@@ -2,87 +2,60 @@
 //!
 //! An answer ends with `ReadyForQuery`, so the statements before one `Sync` share their answer.
 
-use std::collections::BTreeMap;
-
-use super::input::{Input, keep};
-use super::{Call, Opening, Protocol, statement};
+use super::call::{Call, Due, Meaning, Piece, Turns};
+use super::frames::{Frames, Layout, big_endian};
+use super::input::Input;
+use super::sql::{KEPT_BYTES, Statement, Statements};
+use super::{Family, Opening, Protocol};
 
 /// A type and a length, which counts itself.
 const HEADER_BYTES: usize = 5;
 const LENGTH_BYTES: usize = 4;
-/// The rest of a statement does not change its name.
-const KEPT_BYTES: usize = 16 << 10;
-/// Bounds the memory of a driver that never closes its statements.
-const MAX_PREPARED: usize = 2000;
-/// Stands for the type of the first messages, which have none.
-const UNTYPED: u8 = 0;
 const REQUEST_TYPES: &[u8] = b"BCDEFHPQSXcdfp";
 /// The first two bytes after the length: the major version, or the mark of a request for TLS or to cancel.
 const VERSION_3: [u8; 2] = [0, 3];
 const SPECIAL: [u8; 2] = 1234_u16.to_be_bytes();
 
-/// One direction of the stream.
-#[derive(Default)]
-struct Messages {
-    /// The header, and the beginning of the body.
-    kept: Vec<u8>,
-    body_left: usize,
-}
+/// The first messages have no type. TLS begins with a record that would be one of 350 MB.
+const FIRST: Layout = Layout {
+    header_bytes: LENGTH_BYTES,
+    body_bytes: |header| length_at(header, 0).filter(|it| *it < KEPT_BYTES),
+};
+const REQUESTS: Layout = Layout {
+    header_bytes: HEADER_BYTES,
+    body_bytes: |header| length_at(header, 1).filter(|_| REQUEST_TYPES.contains(&header[0])),
+};
+const ANSWERS: Layout = Layout { header_bytes: HEADER_BYTES, body_bytes: |header| length_at(header, 1) };
 
-fn body_length(header: &[u8]) -> Option<usize> {
-    let length = u32::from_be_bytes(*header.get(1..)?.first_chunk()?);
-    (length as usize).checked_sub(LENGTH_BYTES)
-}
-
-impl Messages {
-    /// Consumes a header or a body, and returns whether that ends a message.
-    fn advance(&mut self, input: &mut Input<'_>, limit: usize) -> Option<bool> {
-        if self.kept.len() < HEADER_BYTES {
-            self.kept.extend_from_slice(input.take(HEADER_BYTES - self.kept.len()));
-            if self.kept.len() < HEADER_BYTES {
-                return Some(false);
-            }
-            self.body_left = body_length(&self.kept)?;
-        } else {
-            let piece = input.take(self.body_left);
-            self.body_left -= piece.len();
-            keep(&mut self.kept, piece, limit);
-        }
-        Some(self.body_left == 0)
-    }
-
-    /// TLS begins with a record that would be a first message of 350 MB.
-    fn could_be_request(&self) -> bool {
-        match self.kept.first() {
-            Some(&UNTYPED) => self.body_left < KEPT_BYTES,
-            Some(kind) => REQUEST_TYPES.contains(kind),
-            None => true,
-        }
-    }
+fn length_at(header: &[u8], at: usize) -> Option<usize> {
+    (big_endian(header, at, LENGTH_BYTES)? as usize).checked_sub(LENGTH_BYTES)
 }
 
 #[derive(Default)]
 pub(super) struct Postgres {
-    requests: Messages,
-    answers: Messages,
+    requests: Frames,
+    answers: Frames,
+    session: Session,
+}
+
+#[derive(Default)]
+struct Session {
+    awaits_startup: bool,
     /// The answer to a request for TLS is one byte.
     awaits_tls_answer: bool,
-    unanswered: usize,
+    turns: Turns,
     /// The type of the latest request.
     last_request: u8,
-    prepared: BTreeMap<Vec<u8>, String>,
+    statements: Statements,
     /// A statement that was parsed, and not bound yet.
-    unbound: Option<String>,
-    /// The latest statement that ended no transaction.
-    previous: String,
+    unbound: Option<Statement>,
+    is_in_transaction: bool,
 }
 
 /// Returns whether the bytes are whole messages that begin with a statement.
 fn are_requests(bytes: &[u8]) -> bool {
     let mut rest = bytes;
-    while rest.first().is_some_and(|kind| REQUEST_TYPES.contains(kind))
-        && let Some(later) = body_length(rest).and_then(|length| rest.get(HEADER_BYTES + length..))
-    {
+    while let Some(later) = (REQUESTS.body_bytes)(rest).and_then(|length| rest.get(HEADER_BYTES + length..)) {
         rest = later;
     }
     rest.is_empty() && matches!(bytes, [b'Q' | b'P' | b'B', ..])
@@ -97,111 +70,103 @@ fn is_first_message(bytes: &[u8]) -> bool {
 impl Postgres {
     pub(super) fn recognize(bytes: &[u8], opening: Opening) -> Option<Self> {
         let mut postgres = Postgres::default();
-        if is_first_message(bytes) {
-            postgres.requests.kept.push(UNTYPED);
-            return Some(postgres);
-        }
-        (opening == Opening::Missed && are_requests(bytes)).then_some(postgres)
+        postgres.session.awaits_startup = is_first_message(bytes);
+        (postgres.session.awaits_startup || opening == Opening::Missed && are_requests(bytes))
+            .then_some(postgres)
     }
+}
 
-    /// Returns the name of the call that a message makes, if it makes one.
-    fn name(&mut self, kind: u8, body: &[u8]) -> Option<String> {
+impl Session {
+    /// Returns the call that a message makes, if it makes one.
+    fn call(&mut self, kind: u8, body: &[u8], start: usize) -> Option<Call> {
         let mut strings = body.split(|byte| *byte == 0);
+        let statement = |text| Statement::new(&String::from_utf8_lossy(text));
+        let due = Due::Answer(self.turns.asked);
         match kind {
-            UNTYPED if body.starts_with(&VERSION_3) => Some("startup".to_owned()),
-            UNTYPED => {
-                self.awaits_tls_answer = true;
-                self.requests.kept.push(UNTYPED);
-                None
+            _ if self.awaits_startup => {
+                self.awaits_tls_answer = !body.starts_with(&VERSION_3);
+                self.awaits_startup = self.awaits_tls_answer;
+                (!self.awaits_startup).then(|| Call::preparation("startup", start, Due::NextBytes))
             }
-            b'p' => Some("login".to_owned()),
-            b'Q' => Some(self.in_context(statement::shape(strings.next()?))),
+            b'p' => Some(Call::preparation("login", start, Due::NextBytes)),
+            b'Q' => Some(self.statements.query(statement(strings.next()?), start, due)),
             b'P' => {
-                let name = strings.next()?;
-                self.prepare(name, statement::shape(strings.next()?));
+                let id = strings.next()?;
+                let parsed = self.unbound.insert(statement(strings.next()?));
+                self.statements.prepare(id, parsed.clone());
                 None
             }
             b'B' => {
                 self.unbound = None;
-                let shape = self.prepared.get(strings.nth(1)?).cloned();
-                Some(self.in_context(shape.unwrap_or_else(|| "EXECUTE".to_owned())))
+                Some(self.statements.execute(strings.nth(1)?, start, due))
             }
             b'C' => {
-                self.prepared.remove(strings.next()?.strip_prefix(b"S")?);
+                self.statements.close(strings.next()?.strip_prefix(b"S")?);
                 None
             }
-            b'S' | b'H' => self.unbound.take().map(|shape| format!("PREPARE {shape}")),
+            b'S' => Some(self.unbound.take()?.preparing(start, due)),
+            b'H' => Some(self.unbound.take()?.preparing(start, Due::NextBytes)),
             _ => None,
         }
     }
 
-    fn prepare(&mut self, name: &[u8], shape: String) {
-        if self.prepared.len() >= MAX_PREPARED {
-            self.prepared.pop_last();
+    fn count(&mut self, kind: u8) {
+        let Turns { asked, answered } = &mut self.turns;
+        *asked += u64::from(matches!(kind, b'Q' | b'S' | b'F'));
+        // The server ignores a `Sync` between `COPY FROM` and its data.
+        if self.last_request == b'S' && matches!(kind, b'd' | b'c' | b'f') && asked > answered {
+            *asked -= 1;
         }
-        self.prepared.insert(name.to_vec(), shape.clone());
-        self.unbound = Some(shape);
-    }
-
-    /// Every transaction ends alike, so its last statement tells it from the others.
-    fn in_context(&mut self, shape: String) -> String {
-        if !shape.eq_ignore_ascii_case("COMMIT") {
-            self.previous.clone_from(&shape);
-        } else if !self.previous.is_empty() {
-            return format!("{shape} after {}", std::mem::take(&mut self.previous));
-        }
-        shape
+        self.last_request = kind;
     }
 }
 
 impl Protocol for Postgres {
+    fn family(&self) -> Family {
+        Family::Postgres
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        self.session.is_in_transaction
+    }
+
     fn requests(&mut self, bytes: &[u8]) -> Option<Vec<Call>> {
         let mut input = Input::new(bytes);
         let mut calls = Vec::new();
         let mut start = 0;
         while !input.is_empty() {
-            let is_complete = self.requests.advance(&mut input, KEPT_BYTES)?;
-            if !self.requests.could_be_request() {
-                return None;
-            }
-            if !is_complete {
-                continue;
-            }
-            let message = std::mem::take(&mut self.requests.kept);
-            let kind = message[0];
-            let name = self.name(kind, &message[HEADER_BYTES..]);
-            calls.extend(name.map(|name| Call { name, start, answers_ahead: self.unanswered }));
-            self.unanswered += usize::from(matches!(kind, b'Q' | b'S' | b'F'));
-            // The server ignores a `Sync` between `COPY FROM` and its data.
-            if self.last_request == b'S' && matches!(kind, b'd' | b'c' | b'f') {
-                self.unanswered = self.unanswered.saturating_sub(1);
-            }
-            self.last_request = kind;
-            // A statement that is bound at once begins where it is parsed.
-            if self.unbound.is_none() {
-                start = input.at;
-            }
+            let layout = if self.session.awaits_startup { &FIRST } else { &REQUESTS };
+            self.requests.read_one(layout, &mut input, KEPT_BYTES, &mut |frame| {
+                calls.extend(self.session.call(frame.header[0], frame.body, start));
+                self.session.count(frame.header[0]);
+                // A statement that is bound at once begins where it is parsed.
+                if self.session.unbound.is_none() {
+                    start = frame.end;
+                }
+                Some(())
+            })?;
         }
         Some(calls)
     }
 
-    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<usize>> {
+    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<Piece>> {
         let mut input = Input::new(bytes);
-        if std::mem::take(&mut self.awaits_tls_answer) && input.take(1) != b"N" {
+        if std::mem::take(&mut self.session.awaits_tls_answer) && input.take(1) != b"N" {
             return None;
         }
-        let mut ends = Vec::new();
-        while !input.is_empty() {
-            if !self.answers.advance(&mut input, HEADER_BYTES)? {
-                continue;
+        let mut pieces = Vec::new();
+        let mut start = 0;
+        self.answers.read(&ANSWERS, input, 1, |frame| {
+            if frame.header[0] == b'Z' {
+                self.session.is_in_transaction = frame.body != b"I";
+                pieces.extend(
+                    self.session.turns.answer().map(|it| Piece::new(it, start..frame.end, Meaning::End)),
+                );
+                start = frame.end;
             }
-            if self.answers.kept[0] == b'Z' {
-                self.unanswered = self.unanswered.saturating_sub(1);
-                ends.push(input.at);
-            }
-            self.answers.kept.clear();
-        }
-        Some(ends)
+            Some(())
+        })?;
+        Some(pieces)
     }
 }
 
@@ -216,6 +181,6 @@ mod tests {
             postgres.requests(&[kind, 0, 0, 0, 4]).unwrap();
         }
         postgres.answers(b"Z\0\0\0\x05I").unwrap();
-        assert_eq!(postgres.requests(b"Q\0\0\0\x05\0").unwrap()[0].answers_ahead, 0);
+        assert_eq!(postgres.requests(b"Q\0\0\0\x05\0").unwrap()[0].due, Due::Answer(1));
     }
 }

@@ -1,10 +1,14 @@
 //! Follows RESP2 and RESP3. A call is named by its command.
 
-use super::input::{Input, keep};
-use super::{Call, Protocol};
+use std::collections::VecDeque;
 
-/// Enough for a length, a command or the digest of a script.
-const KEPT_BYTES: usize = 48;
+use super::call::{Call, Due, Meaning, Piece, Text, Turns};
+use super::input::{Input, keep};
+use super::{Family, MAX_UNANSWERED, Protocol};
+
+/// Enough for a length, a command or a usual key.
+const KEPT_BYTES: usize = 128;
+const KEPT_WORDS: usize = 4;
 const MAX_WORD: usize = 32;
 /// The digits of a script's digest that tell it from the others.
 const DIGEST_DIGITS: usize = 8;
@@ -13,6 +17,12 @@ const WITH_SUBCOMMAND: [&str; 15] = [
     "ACL", "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "FCALL", "FCALL_RO", "FUNCTION", "MEMORY", "OBJECT",
     "PUBSUB", "SCRIPT", "SENTINEL", "XGROUP", "XINFO",
 ];
+/// Clients send these by themselves.
+const PREPARATIONS: [&str; 17] = [
+    "HELLO", "AUTH", "CLIENT", "SELECT", "PING", "INFO", "ROLE", "READONLY", "ASKING", "CLUSTER", "COMMAND",
+    "SENTINEL", "SCRIPT", "MULTI", "UNWATCH", "RESET", "QUIT",
+];
+const SEND_AGAIN: [&str; 4] = ["NOSCRIPT", "MOVED ", "ASK ", "TRYAGAIN"];
 
 pub(super) fn begins(bytes: &[u8]) -> bool {
     matches!(bytes, [b'*', b'1'..=b'9', b'0'..=b'9' | b'\r', ..])
@@ -29,7 +39,7 @@ struct Frames {
     values_left: usize,
     /// The type of the current frame.
     kind: u8,
-    /// The beginnings of its first two strings.
+    /// The beginnings of its first strings, or of its error.
     words: Vec<Vec<u8>>,
 }
 
@@ -48,7 +58,7 @@ impl Frames {
         if self.string_left > 0 {
             return false;
         }
-        if self.words.len() < 2 {
+        if self.words.len() < KEPT_WORDS {
             self.words.push(self.kept.trim_ascii_end().to_vec());
         }
         self.kept.clear();
@@ -66,6 +76,7 @@ impl Frames {
             self.values_left = 1;
             self.kind = *kind;
             self.words.clear();
+            self.words.extend((*kind == b'-').then(|| text.to_vec()));
         }
         let length = || Some(str::from_utf8(text).ok()?.parse::<u32>().ok()? as usize);
         let elements = match kind {
@@ -86,6 +97,13 @@ impl Frames {
         Some(self.string_left == 0)
     }
 
+    fn meaning(&self) -> Meaning {
+        let error = self.words.first().filter(|_| self.kind == b'-');
+        let is_sent_back =
+            error.is_some_and(|text| SEND_AGAIN.iter().any(|it| text.starts_with(it.as_bytes())));
+        if is_sent_back { Meaning::Again } else { Meaning::End }
+    }
+
     /// Returns whether the frame is one that a server sends without a request.
     fn is_unasked(&self, is_subscribed: bool) -> bool {
         let first = self.words.first().map_or(&[][..], Vec::as_slice);
@@ -101,7 +119,11 @@ impl Frames {
 pub(super) struct Redis {
     requests: Frames,
     answers: Frames,
-    unanswered: usize,
+    turns: Turns,
+    /// The number under which the commands of the open `MULTI` await the answer to its `EXEC`.
+    transaction: Option<u64>,
+    /// The turn of each `EXEC` under way, with that number.
+    commits: VecDeque<(u64, u64)>,
     is_subscribed: bool,
     previous: String,
 }
@@ -130,33 +152,62 @@ impl Redis {
         self.previous.clone_from(&command);
         Some(detail.map(|detail| format!("{command} {detail}")).unwrap_or(command))
     }
+
+    fn call(&mut self, start: usize) -> Option<Call> {
+        let name = self.name()?;
+        let turn = self.turns.ask();
+        let command = self.previous.as_str();
+        if matches!(command, "EXEC" | "DISCARD" | "RESET") {
+            self.commits.extend(self.transaction.take().map(|transaction| (turn, transaction)));
+        }
+        let due = Due::Answer(self.transaction.unwrap_or(turn));
+        if command == "MULTI" {
+            self.transaction = Some(u64::MAX - turn);
+        }
+        let text = Text::Words(vec![String::from_utf8_lossy(&self.requests.words.join(&b' ')).into_owned()]);
+        let is_preparation = PREPARATIONS.contains(&command);
+        (self.commits.len() < MAX_UNANSWERED).then_some(Call { name, text, start, due, is_preparation })
+    }
 }
 
 impl Protocol for Redis {
+    fn family(&self) -> Family {
+        Family::Redis
+    }
+
     fn requests(&mut self, bytes: &[u8]) -> Option<Vec<Call>> {
         let mut input = Input::new(bytes);
         let mut calls = Vec::new();
         let mut start = 0;
         while !input.is_empty() {
             if self.requests.advance(&mut input)? {
-                calls.push(Call { name: self.name()?, start, answers_ahead: self.unanswered });
-                self.unanswered += 1;
+                calls.push(self.call(start)?);
                 start = input.at;
             }
         }
         Some(calls)
     }
 
-    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<usize>> {
+    fn answers(&mut self, bytes: &[u8]) -> Option<Vec<Piece>> {
         let mut input = Input::new(bytes);
-        let mut ends = Vec::new();
+        let mut pieces = Vec::new();
+        let mut start = 0;
         while !input.is_empty() {
-            if self.answers.advance(&mut input)? && !self.answers.is_unasked(self.is_subscribed) {
-                // A subscription to several channels has several answers.
-                self.unanswered = self.unanswered.saturating_sub(1);
-                ends.push(input.at);
+            if !self.answers.advance(&mut input)? {
+                continue;
             }
+            // A subscription to several channels has more answers than calls.
+            if !self.answers.is_unasked(self.is_subscribed)
+                && let Some(turn) = self.turns.answer()
+            {
+                let commit = self.commits.pop_front_if(|(exec, _)| *exec == turn);
+                let numbers = commit.map(|(_, transaction)| transaction).into_iter().chain([turn]);
+                pieces.extend(
+                    numbers.map(|number| Piece::new(number, start..input.at, self.answers.meaning())),
+                );
+            }
+            start = input.at;
         }
-        Some(ends)
+        Some(pieces)
     }
 }

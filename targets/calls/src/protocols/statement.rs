@@ -25,8 +25,43 @@ const WITH_BARE_VALUES: [(&str, usize); 13] = [
     ("CREATE", 2),
 ];
 
-pub(super) fn shape(statement: &[u8]) -> String {
-    let text = without_values(&String::from_utf8_lossy(statement));
+/// Rewrites MySQL's quotes, comments and placeholders, since the lexer knows only those of PostgreSQL.
+pub(super) fn from_mysql(statement: &str) -> String {
+    let mut text = String::new();
+    let mut chars = statement.chars();
+    let mut quote = None;
+    while let Some(char) = chars.next() {
+        let rest = chars.as_str();
+        let after = |end: &str| rest.split_once(end).map_or("", |(_, later)| later).chars();
+        match (quote, char) {
+            (Some(open), _) if open == char => {
+                quote = None;
+                text.push(if open == '`' { '"' } else { '\'' });
+            }
+            (Some('`'), '"') => {}
+            (Some('\'' | '"'), '\\') => text.push_str(if chars.next() == Some('\'') { "''" } else { " " }),
+            (Some(_), '\'') => text.push_str("''"),
+            (None, '\'' | '"' | '`') => {
+                quote = Some(char);
+                text.push(if char == '`' { '"' } else { '\'' });
+            }
+            (None, '?') => text.push_str("$1"),
+            (None, '#' | '-') if char == '#' || rest.starts_with("- ") => {
+                chars = after("\n");
+                text.push(' ');
+            }
+            (None, '/') if rest.starts_with('*') => {
+                chars = after("*/");
+                text.push(' ');
+            }
+            _ => text.push(char),
+        }
+    }
+    text
+}
+
+/// `text` has no values any more.
+pub(super) fn shape(text: &str) -> String {
     let mut shape = String::new();
     for part in text.split_inclusive(';') {
         for word in telling_words(part) {
@@ -67,7 +102,7 @@ fn is_value(word: &str) -> bool {
     is_constant || is_text || word.bytes().filter(u8::is_ascii_digit).count() >= GENERATED_DIGITS
 }
 
-fn without_values(statement: &str) -> String {
+pub(super) fn without_values(statement: &str) -> String {
     let mut shape = String::new();
     let mut rest = statement;
     for token in tokenize(statement) {

@@ -142,6 +142,7 @@ impl Connection {
 
     fn end(&mut self, end: ServerEnd) {
         self.server = end;
+        self.tap.iter_mut().for_each(Tap::end_answers);
         self.requests = Queue::default();
         self.wake();
     }
@@ -227,6 +228,10 @@ impl Connection {
             Fate::Pass => {}
             Fate::Reset => self.reset(),
             Fate::Close => self.abort(ServerEnd::Closed(None)),
+            Fate::Status(status) => {
+                self.abort(ServerEnd::Closed(None));
+                self.replies.push(&calls::http_answer(status), Vec::new());
+            }
         }
         self.release_call();
     }
@@ -380,6 +385,10 @@ impl Connection {
     }
 
     fn stop_sending(&mut self) {
+        if self.closed_at.is_none() && matches!(self.server, ServerEnd::Open(_)) {
+            let cutting = self.rules.iter().filter(|active| active.rule.cuts(self.link, Direction::Request));
+            cutting.for_each(|active| active.count(self.link, "closes_blocked"));
+        }
         self.closed_at.get_or_insert_with(Instant::now);
         self.wake();
     }

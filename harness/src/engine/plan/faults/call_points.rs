@@ -1,13 +1,13 @@
 //! Rejects faults at network calls that cannot work.
 
-use calls::{CallPoint, Prelude};
+use calls::{CallPoint, Prelude, Stage};
 use network::{CLIENTS, client_number};
 
 use super::ClusterInfo;
 use crate::engine::lookup::PlanError;
-use crate::faults::call_links::CallLinks;
-use crate::faults::kinds::network::CLOSE;
-use crate::faults::{Fault, Schedule, Step};
+use crate::faults::call_links::{CallLinks, is_of_client};
+use crate::faults::kinds::network_fault::NetworkFault::{Close, Status};
+use crate::faults::{Schedule, Step};
 
 pub(super) fn validate(
     schedule: &Schedule,
@@ -15,9 +15,17 @@ pub(super) fn validate(
     cluster: &ClusterInfo<'_>,
 ) -> Result<(), PlanError> {
     for step in &schedule.steps {
-        if matches!(&step.fault, Fault::Network { kind, .. } if kind == CLOSE) && !step.acts_on_one_call() {
-            let problem = "`network:close` needs a call to act on; add, for example, `--when after:call`";
-            return Err(PlanError::Bad(problem.to_owned()));
+        if matches!(step.network_fault(), Some(Close | Status)) && !step.acts_on_one_call() {
+            let problem = format!(
+                "`{}` needs a call to act on; add, for example, `--when after:call`",
+                step.fault.label()
+            );
+            return Err(PlanError::Bad(problem));
+        }
+        if step.status.is_some_and(|status| !(400..600).contains(&status)) {
+            return Err(PlanError::Bad(
+                "`network:status` takes a status from 400 to 599, as in `network:status=429`".to_owned(),
+            ));
         }
         if let Some(point) = step.call_point()
             && let Some(problem) = problem(step, point, spared, cluster)
@@ -59,6 +67,15 @@ fn problem(step: &Step, point: &CallPoint, spared: &[String], cluster: &ClusterI
             "has no connection that `{}` can act on; a call goes from a client to a node, or from one role to another",
             step.fault.label()
         )
+    } else if step.network_fault() == Some(Status) && point.stage == Stage::During {
+        "comes too late for a status; use `before:` or `after:`".to_owned()
+    } else if step.network_fault() == Some(Status)
+        && point.stage == Stage::Before
+        && !backend.has_local_processes()
+        && !links.iter().all(is_of_client)
+    {
+        "cannot answer a request between containers; use `after:`, local nodes, or the caller `clients`"
+            .to_owned()
     } else if step.delay_ms > 0 {
         format!("holds the call for the fault; remove `delay_ms` from step {}", step.id)
     } else {

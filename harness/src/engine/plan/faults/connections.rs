@@ -3,7 +3,7 @@
 use ::network::{Conditions, client_number};
 
 use super::{ClusterInfo, PlanError, unavailable_message};
-use crate::faults::kinds::network::{self, CLOSE, CUT};
+use crate::faults::kinds::network::{self, CLOSE, CUT, STATUS};
 use crate::faults::kinds::network_fault::{Carrier, NetworkFault};
 use crate::faults::place::Request;
 use crate::faults::spec::CUSTOM;
@@ -44,7 +44,7 @@ pub(super) fn drawable(requests: &[Request], cluster: &ClusterInfo<'_>) -> Vec<R
             // A random server would often be a replica that no client uses.
             let aim = on_nodes.aim.or(Some(NodeSelector::All));
             let is_wanted = |name: &&str| {
-                on_nodes.kind.as_deref().map_or(![CUT, CLOSE].contains(name), |kind| kind == *name)
+                on_nodes.kind.as_deref().map_or(![CUT, CLOSE, STATUS].contains(name), |kind| kind == *name)
             };
             let narrowed =
                 |name: &str| NodeFaultSpec { kind: Some(name.to_owned()), aim, ..on_nodes.clone() };
@@ -148,7 +148,7 @@ fn problem_in_proxy(kind: &str, conditions: &Conditions) -> Option<String> {
     let (Conditions { delay, loss, reorder, rate_kbit, .. }, none) = (*conditions, Conditions::default());
     use NetworkFault::*;
     let (used, names) = match NetworkFault::named(kind) {
-        Cut | Reset { .. } | Close | HalfOpen { .. } => (Conditions { loss, ..none }, "`loss`"),
+        Cut | Reset { .. } | Close | Status | HalfOpen { .. } => (Conditions { loss, ..none }, "`loss`"),
         Late { .. } if reorder == 0.0 => {
             return Some("it needs the share of late requests in `reorder`".to_owned());
         }

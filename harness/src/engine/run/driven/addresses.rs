@@ -28,12 +28,13 @@ impl Session<'_> {
         let opened = Entrance::open(self.plan.target.as_ref(), cluster, &self.plan.options, address, port);
         let entrance =
             proxy.scope(self.driven.client, opened).await.or_else(|error| refuse(error.to_string()))?;
+        self.state.borrow_mut().addressed.insert(node.clone());
         let answer = json!(entrance);
         // The start has waited only for the ports that the target knows.
         let Some(port) = port else { return Ok(answer) };
         if !self.has_active_fault() && !self.opens(&entrance).await {
             return refuse(format!(
-                "{node} accepts no connection on port {port}; correct the port, and let it listen on 0.0.0.0"
+                "{node} accepts no connection on port {port}; correct the port, and let it listen on its node's `client_ip`"
             ));
         }
         self.state.borrow_mut().named_ports.insert((node, port), Rc::new(entrance));

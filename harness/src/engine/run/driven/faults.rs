@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use machines::nodes::cluster::futures_all;
-use results::internal::{RecoveryWait, Sought};
+use results::internal::{NETWORK_CALL, RecoveryWait, Sought};
 use serde_json::{Value as Json, json};
 
+use super::contact::Miss;
 use super::{Refusal, Session, refuse};
 use crate::engine::run::failure::ExecuteError;
+use crate::faults::runner::journal::Mark;
 use crate::faults::runner::{Demanded, Problem, StepState};
 use crate::faults::{FaultClass, Step};
 
@@ -20,9 +22,11 @@ pub(super) struct TestFault {
     /// As the test wrote it.
     pub(super) text: String,
     pub(super) step: Demanded,
-    has_length: bool,
-    has_trigger: bool,
-    class: FaultClass,
+    pub(super) planned: Step,
+    pub(super) injected_at: Mark,
+    pub(super) healed_at: Option<Mark>,
+    /// Whether `each_call` has set it. That names a point which is not reached, and does not complain.
+    pub(super) is_of_trial: bool,
     /// Whether the test has asked for its end, and so learns how that went.
     is_settled: bool,
     /// When an error left its block, if it was still in force then.
@@ -30,9 +34,26 @@ pub(super) struct TestFault {
 }
 
 impl TestFault {
+    /// Returns whether a selector has picked its nodes.
+    pub(super) fn is_aimed(&self) -> bool {
+        self.planned.fault.selector().is_some()
+    }
+
+    pub(super) fn uncertainty(&self) -> Option<String> {
+        let call: results::internal::CaughtCall =
+            serde_json::from_value(self.step.state().evidence?.get_mut(NETWORK_CALL)?.take()).ok()?;
+        call.is_uncertain.then(|| {
+            format!(
+                "a fault struck a call to {} that it may not have finished; Stormglass cannot tell under TLS, in an \
+                 unknown protocol or in an endless answer",
+                call.callee
+            )
+        })
+    }
+
     fn complaint(&self, state: &StepState) -> Option<String> {
         let text = &self.text;
-        Some(match state.problem.as_ref()? {
+        Some(match state.problem.as_ref().filter(|_| !self.is_of_trial)? {
             Problem::NoEffect(reason) => format!("the fault `{text}` did not take effect: {reason}"),
             Problem::MetNoTraffic => format!(
                 "the fault `{text}` affected no connection; send a request while it is active, to an address that \
@@ -59,6 +80,18 @@ impl Session<'_> {
     }
 
     pub(super) async fn inject(&self, entry: &str, when: Option<&str>) -> Result<Json, Refusal> {
+        let (id, begun) = self.begin_fault(entry, when).await?;
+        Ok(json!({"fault": id, "nodes": begun.nodes, "evidence": begun.evidence}))
+    }
+
+    pub(super) async fn inject_for_trial(&self, entry: &str, when: &str) -> Result<u64, Refusal> {
+        let (id, _) = self.begin_fault(entry, Some(when)).await?;
+        self.state.borrow_mut().faults.iter_mut().for_each(|fault| fault.is_of_trial |= fault.id == id);
+        Ok(id)
+    }
+
+    async fn begin_fault(&self, entry: &str, when: Option<&str>) -> Result<(u64, StepState), Refusal> {
+        let injected_at = self.runner.mark_journal().await;
         let most = if self.plan.takes_turns { 1 } else { MAX_ACTIVE };
         if self.active_faults() >= most {
             return refuse(format!("the limit of active faults is {most} here; heal one first"));
@@ -71,9 +104,10 @@ impl Session<'_> {
         let fault = TestFault {
             id,
             text: when.map_or_else(|| entry.to_owned(), |when| format!("{entry} {when}")),
-            has_length: step.full_length,
-            has_trigger: when.is_some(),
-            class,
+            planned: step.clone(),
+            injected_at,
+            healed_at: None,
+            is_of_trial: false,
             step: self.runner.demand(step, self.fault_runtime),
             is_settled: false,
             aborted_at: None,
@@ -91,7 +125,22 @@ impl Session<'_> {
             return refuse(complaint);
         }
         self.driven.link.notes().classes.insert(class.name());
-        Ok(json!({"fault": id, "nodes": begun.nodes, "evidence": begun.evidence}))
+        Ok((id, begun))
+    }
+
+    /// Notes the end of the faults that have just been healed, and judges those that leave no traces.
+    async fn note_healing(&self) {
+        let now = self.runner.mark_journal().await;
+        let mut healed = Vec::new();
+        for fault in &mut self.state.borrow_mut().faults {
+            if fault.healed_at.is_none() && fault.step.has_ended() {
+                fault.healed_at = Some(now);
+                healed.push(fault.clone());
+            }
+        }
+        let misses =
+            Vec::from_iter(healed.iter().filter(|it| !it.leaves_traces()).filter_map(|it| self.miss(it)));
+        self.state.borrow_mut().misses.extend(misses);
     }
 
     /// Returns one fault, or else all, unless the test knows that they have ended. Another request may still wait
@@ -111,13 +160,13 @@ impl Session<'_> {
     /// A fault with a length first lasts that long.
     pub(super) async fn heal(&self, id: Option<u64>) -> Result<Json, Refusal> {
         let heal = async |fault: TestFault| {
-            let has_begun = !fault.has_trigger || fault.step.state().evidence.is_some();
-            if fault.has_length && has_begun {
+            let has_begun = fault.planned.after.is_none() || fault.step.state().evidence.is_some();
+            if fault.planned.full_length && has_begun {
                 fault.step.ended().await;
             }
             let state = fault.step.heal().await;
             // Only its restart policy heals a crash, and another fault may keep the process from starting.
-            if fault.class == FaultClass::Crash
+            if fault.planned.fault.class() == FaultClass::Crash
                 && !self.has_active_fault()
                 && let Some(reason) = self.runner.restarts.await_stable(&[], self.plan.recovery_limit).await
             {
@@ -126,7 +175,11 @@ impl Session<'_> {
             fault.complaint(&state)
         };
         let complaints = futures_all(self.settle(id).into_iter().map(heal)).await;
-        complaints.into_iter().flatten().next().map_or(Ok(json!({})), refuse)
+        self.note_healing().await;
+        let state = self.state.borrow().faults.iter().find(|it| Some(it.id) == id).map(|it| it.step.state());
+        let result =
+            state.map_or(json!({}), |state| json!({"nodes": state.nodes, "evidence": state.evidence}));
+        complaints.into_iter().flatten().next().map_or(Ok(result), refuse)
     }
 
     /// Heals at once. A complaint would hide the error of the test, so it waits for the test's end: the test may have
@@ -140,14 +193,22 @@ impl Session<'_> {
             }
         }
         futures_all(steps.iter().map(Demanded::heal)).await;
+        self.note_healing().await;
         Ok(json!({}))
     }
 
-    /// Heals every fault at once. Returns the complaints that the test does not know yet.
-    pub(super) async fn end_faults(&self) -> Vec<String> {
+    /// Heals every fault at once. Keeps what is wrong with them, as far as the test does not know it yet.
+    pub(super) async fn end_faults(&self) {
         let unsettled = self.settle(None);
         futures_all(unsettled.iter().map(|fault| fault.step.heal())).await;
-        unsettled.iter().filter_map(|fault| fault.complaint(&fault.step.state())).collect()
+        self.note_healing().await;
+        let complaints = unsettled.iter().filter_map(|fault| fault.complaint(&fault.step.state()));
+        let mut misses = Vec::from_iter(complaints.map(Miss::Failure));
+        for fault in &self.state.borrow().faults {
+            misses.extend(fault.uncertainty().map(Miss::Doubt));
+            misses.extend(fault.leaves_traces().then(|| self.miss(fault)).flatten());
+        }
+        self.state.borrow_mut().misses.extend(misses);
     }
 
     pub(super) async fn recover(&self) -> Result<Json, Refusal> {

@@ -4,16 +4,22 @@
 //! |---|---|
 //! | `addresses` | the addresses at which a test reaches the nodes |
 //! | `faults` | injects and heals a test's faults, and waits for recovery |
+//! | `contact` | whether a fault has touched the test |
+//! | `each_call` | repeats a test with a fault at each call of a block |
+//! | `call_list` | the calls of a test, for its report |
 //! | `test_cases` | the beginning and the end of a test |
 //! | `excerpt` | judges and stores the part of a shared run that one test took |
 
 mod addresses;
+mod call_list;
+mod contact;
+mod each_call;
 mod excerpt;
 mod faults;
 mod test_cases;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -79,6 +85,11 @@ pub(super) struct State {
     faults: Vec<faults::TestFault>,
     /// The ports that tests have asked for by number, with their nodes. Recovery waits for them too.
     named_ports: BTreeMap<(String, u16), Rc<Entrance>>,
+    /// The nodes whose addresses the tests have.
+    addressed: BTreeSet<String>,
+    /// What is wrong with the test's faults, as far as no error has told it.
+    misses: Vec<contact::Miss>,
+    each_call: Option<each_call::EachCall>,
     tests_begun: u64,
     next_fault: u64,
     /// Whether a fault or a failure has occurred since all faults were last healed.
@@ -120,9 +131,7 @@ impl Session<'_> {
                 link.refuse(request.id, &"there is no verdict without a workload; set the option `workload`");
             } else if request.operation.ends_run() {
                 drop(under_way);
-                let failure =
-                    if let Operation::End { failure, .. } = &request.operation { failure } else { &None };
-                let faults = self.record_end(failure.as_ref()).await;
+                let faults = self.record_end(&request.operation).await;
                 link.notes().last_faults = faults;
                 link.notes().waiting = Some(request);
                 return;
@@ -133,6 +142,8 @@ impl Session<'_> {
     }
 
     async fn answer(&self, Request { id, operation }: Request) {
+        use Operation::{Block, Heal, Inject, Leave, Recover};
+        let is_about_fault = matches!(operation, Inject { .. } | Heal { .. } | Recover | Block | Leave);
         let result: Result<Json, Refusal> = match operation {
             Operation::Begin { name } => self.begin(&name).await,
             Operation::Address { name } => self.address(name.as_deref().unwrap_or_default()).await,
@@ -140,13 +151,19 @@ impl Session<'_> {
             Operation::Heal { fault, aborted: true } => self.abort(fault).await,
             Operation::Heal { fault, aborted: false } => self.heal(fault).await,
             Operation::Recover => self.recover().await,
-            Operation::End { failure, .. } => self.end(failure.as_ref()).await,
+            Operation::Block => self.enter_block().await,
+            Operation::Leave => self.leave_block().await,
+            Operation::Trial { failure, hung } => self.end_trial(failure, hung).await,
+            Operation::End { .. } => self.end(&operation).await,
             Operation::Start { .. } | Operation::Verdict | Operation::Stop => {
                 refuse("the run has started already")
             }
         };
         match result {
             Ok(result) => self.driven.link.answer(id, &result),
+            Err(refusal) if is_about_fault => {
+                self.driven.link.complain(id, &excerpt::secrets(self.plan).mask(&refusal.0))
+            }
             Err(refusal) => self.driven.link.refuse(id, &excerpt::secrets(self.plan).mask(&refusal.0)),
         }
     }

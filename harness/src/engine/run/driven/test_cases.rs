@@ -10,12 +10,13 @@ use results::text::shorten;
 use serde_json::{Value as Json, json};
 use tokio::time::{sleep, timeout};
 
+use super::contact::Miss;
 use super::excerpt::{Excerpt, secrets};
 use super::{Refusal, Session, refuse};
 use crate::engine::run::recovery::waits;
 use crate::engine::secrets::mask_urls;
 use crate::engine::test_link::outcome::FaultsOfTest;
-use crate::engine::test_link::protocol::ReportedFailure;
+use crate::engine::test_link::protocol::{Operation, ReportedFailure};
 use crate::faults::runner::record_event;
 
 const MAX_NAME_CHARS: usize = 300;
@@ -52,8 +53,11 @@ impl Session<'_> {
             Ok(recovery) => Some(recovery.reason),
             Err(unhealed) => Some(unhealed.to_string()),
         };
+        self.runner.clear_journal().await;
+        self.driven.link.notes().complaints.clear();
         let mut state = self.state.borrow_mut();
         state.faults.clear();
+        state.misses.clear();
         if let Some(reason) = obstacle {
             state.test = None;
             return refuse(format!("the deployment has not recovered from an earlier test: {reason}"));
@@ -72,11 +76,16 @@ impl Session<'_> {
         Ok(json!({}))
     }
 
+    pub(super) fn age_of_test(&self) -> Duration {
+        let began = self.state.borrow().test.as_ref().map_or(0, |test| test.began);
+        Duration::from_nanos(self.recorder.now().saturating_sub(began))
+    }
+
     /// Ends a test, and leaves the deployment to the next one.
-    pub(super) async fn end(&self, failure: Option<&ReportedFailure>) -> Result<Json, Refusal> {
+    pub(super) async fn end(&self, request: &Operation) -> Result<Json, Refusal> {
         let excerpt = self.state.borrow_mut().test.as_mut().and_then(|test| test.excerpt.take());
         let Some(excerpt) = excerpt else { return refuse("no test has begun") };
-        let faults = self.record_end(failure).await;
+        let faults = self.record_end(request).await;
         let restored = self.restore().await;
         if let Ok(wait) = &restored {
             waits::record(self.recorder, wait.seconds, wait.awaited.clone());
@@ -94,10 +103,11 @@ impl Session<'_> {
     }
 
     /// Heals the faults of the test, and records how it has ended.
-    pub(super) async fn record_end(&self, reported: Option<&ReportedFailure>) -> FaultsOfTest {
+    pub(super) async fn record_end(&self, request: &Operation) -> FaultsOfTest {
+        let reported = if let Operation::End { failure, .. } = request { failure.as_ref() } else { None };
         let mut time = self.recorder.now();
-        let mut faults = FaultsOfTest::default();
-        for fault in &self.state.borrow().faults {
+        let mut faults = FaultsOfTest { calls: self.call_list().await, ..FaultsOfTest::default() };
+        for fault in self.state.borrow().faults.iter().filter(|fault| !fault.is_of_trial) {
             let left_at =
                 fault.aborted_at.filter(|_| reported.is_some_and(|it| it.during.contains(&fault.id)));
             time = time.min(left_at.unwrap_or(time));
@@ -107,7 +117,17 @@ impl Session<'_> {
         }
         let secrets = secrets(self.plan);
         let stored = |text: &str, most: usize| shorten(&mask_urls(&secrets.mask(text)), most);
-        let unverified = self.end_faults().await.iter().map(|text| stored(text, MAX_MESSAGE_CHARS)).collect();
+        self.end_faults().await;
+        if self.state.borrow().test.is_some() {
+            faults.unverified = self.driven.link.take_unexpected(request);
+            self.add_findings(&mut faults);
+        }
+        for text in faults.unverified.iter_mut().chain(&mut faults.findings).chain(&mut faults.warnings) {
+            *text = stored(text, MAX_MESSAGE_CHARS);
+        }
+        // A trial that hangs has no error of its own.
+        let of_trials = ReportedFailure { message: faults.findings.join("\n"), ..ReportedFailure::default() };
+        let reported = reported.or((!faults.findings.is_empty()).then_some(&of_trials));
         self.await_last_words().await;
         let failure = reported.map(|reported| TestFailure {
             message: stored(&reported.message, MAX_MESSAGE_CHARS),
@@ -120,10 +140,37 @@ impl Session<'_> {
         if let Some(Running { name, began, .. }) = &self.state.borrow().test {
             record_event(
                 self.recorder,
-                &TestEvent { name: name.clone(), began: *began, failure, unverified },
+                &TestEvent {
+                    name: name.clone(),
+                    began: *began,
+                    failure,
+                    unverified: faults.unverified.clone(),
+                    calls: faults.calls.clone(),
+                },
             );
         }
         faults
+    }
+
+    fn add_findings(&self, faults: &mut FaultsOfTest) {
+        let mut state = self.state.borrow_mut();
+        for miss in std::mem::take(&mut state.misses) {
+            let (group, text) = match miss {
+                Miss::Warning(text) if self.driven.is_strict => (&mut faults.unverified, text),
+                Miss::Failure(text) => (&mut faults.unverified, text),
+                Miss::Warning(text) | Miss::Doubt(text) => (&mut faults.warnings, text),
+            };
+            if !group.contains(&text) {
+                group.push(text);
+            }
+        }
+        let Some(sweep) = state.each_call.take().map(|it| it.sweep) else { return };
+        faults.findings = sweep.findings();
+        faults.unverified.extend(sweep.obstacle());
+        faults.warnings.extend(sweep.warnings());
+        if let Some(calls) = sweep.shown_calls() {
+            faults.calls = calls;
+        }
     }
 
     /// A server that panics closes its connections before its log is complete and its exit is seen.

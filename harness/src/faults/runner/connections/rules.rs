@@ -133,7 +133,8 @@ impl Degradation {
             | Network::Duplicate(_)
             | Network::HoldLink
             | Network::HoldMessages
-            | Network::Close => return None,
+            | Network::Close
+            | Network::Status => return None,
         };
         Some(ConnectionFault { effect, share, links, seed })
     }
@@ -185,8 +186,10 @@ impl Rule for Degradation {
         match self.fault {
             Network::Slow(conditions) | Network::Reorder(conditions) => slow_down(conditions, message, state),
             Network::Reset { share } if state.picks(share) => Action::Reset,
-            // No connection was open at injection.
-            Network::HalfOpen { share } if state.is_first && state.picks(share) => Action::HalfOpen,
+            // No connection was open at injection, or it is for every one.
+            Network::HalfOpen { share } if (state.is_first || share >= 1.0) && state.picks(share) => {
+                Action::HalfOpen
+            }
             Network::Reset { .. } | Network::HalfOpen { .. } => Action::Pass,
             Network::Late { share, delay, is_one_at_a_time } => {
                 // If every client waited, none would overtake.
@@ -199,10 +202,13 @@ impl Rule for Degradation {
             }
             // `mixed` on the links of a role also delays the test that calls it.
             Network::Duplicate(conditions) => slow_down(conditions, message, state),
-            // `cuts` and held calls have the first two, and the plan refuses the others.
-            Network::Cut | Network::Close | Network::Damage | Network::HoldLink | Network::HoldMessages => {
-                Action::Pass
-            }
+            // `cuts` and held calls have the first three, and the plan refuses the others.
+            Network::Cut
+            | Network::Close
+            | Network::Status
+            | Network::Damage
+            | Network::HoldLink
+            | Network::HoldMessages => Action::Pass,
         }
     }
 }

@@ -1,0 +1,103 @@
+//! Whether a fault that took effect has also touched the test.
+
+use std::collections::BTreeSet;
+
+use calls::Nature;
+
+use super::Session;
+use super::faults::TestFault;
+use crate::faults::FaultClass;
+use crate::faults::call_links::is_of_client;
+use crate::faults::kinds::network_fault::Carrier;
+
+pub(super) enum Miss {
+    /// The test could not have done better.
+    Doubt(String),
+    /// The test may be about just that, as one that proves a cache hit is.
+    Warning(String),
+    Failure(String),
+}
+
+impl TestFault {
+    /// Returns whether a server can still show it after healing, as by its data.
+    pub(super) fn leaves_traces(&self) -> bool {
+        !matches!(self.planned.fault.class(), FaultClass::Partition | FaultClass::Network | FaultClass::Pause)
+    }
+}
+
+impl Session<'_> {
+    /// Judges a fault by the traffic from its injection until the latest mark of the journal.
+    pub(super) fn miss(&self, fault: &TestFault) -> Option<Miss> {
+        let state = fault.step.state();
+        let text = &fault.text;
+        let node =
+            state.nodes.first().filter(|_| state.problem.is_none() && fault.planned.after.is_none())?;
+        let roles = self.plan.target.roles();
+        if roles.len() > 1
+            && !text.contains(['@', '('])
+            && state.nodes.len() < self.plan.nodes.len()
+            && fault.is_aimed()
+        {
+            let role = self.runner.call_links().role_of(node);
+            return Some(Miss::Warning(format!(
+                "the fault `{text}` has no place, so it went to {node}; add one, such as `@{role}`"
+            )));
+        }
+        // A fault on connections is verified by the traffic that it has met.
+        if state.has_met_test || fault.planned.fault.acts_on_connections() || self.driven.has_workload() {
+            return None;
+        }
+        self.unnoticed(fault, &state.nodes)
+    }
+
+    fn unnoticed(&self, fault: &TestFault, nodes: &[String]) -> Option<Miss> {
+        let links = self.runner.call_links();
+        let text = &fault.text;
+        let places = BTreeSet::from_iter(nodes.iter().map(|node| links.role_of(node)));
+        // The other nodes of a cluster can show what has happened to one.
+        let is_affected = |end: &String| places.contains(links.role_of(end));
+        let hides_attempts = fault.planned.fault.class() != FaultClass::Pause;
+        let has_own_role = links.roles.len() > 1 && links.roles.iter().any(|role| role.is_own);
+        let journal = self.runner.journal();
+        let used = journal
+            .used_since(fault.injected_at)
+            .filter(|it| is_affected(&it.caller) || is_affected(&it.callee));
+        let (by_test, by_roles): (Vec<&calls::Ends>, Vec<_>) = used.partition(|ends| is_of_client(ends));
+        // A worker is noticed by what it leaves undone.
+        let is_own = links.roles.iter().any(|role| role.is_own && places.contains(role.name.as_str()));
+        if !by_roles.is_empty() || has_own_role && (hides_attempts || is_own || !links.sees_roles) {
+            return None;
+        }
+        let Some(link) = by_test.first() else {
+            // The kernel refuses a connection to a server that is down without telling the proxy.
+            let may_have_tried =
+                fault.planned.fault.brings_down() && self.state.borrow().addressed.iter().any(is_affected);
+            return (!may_have_tried).then(|| {
+                Miss::Warning(format!(
+                    "nothing could notice the fault `{text}`, because nothing called {}; check that the application \
+                     uses the address that Stormglass has given",
+                    nodes.join(" or ")
+                ))
+            });
+        };
+        let variety = fault.planned.network_fault()?;
+        let node = &link.callee;
+        let is_cluster = links.nodes.iter().filter(|node| is_affected(node)).count() > places.len();
+        if !is_cluster && !fault.planned.is_between_places() && Carrier::Proxy.refusal(variety).is_some() {
+            return Some(Miss::Failure(format!(
+                "the fault `{text}` acts on packets between nodes, and let the test's requests to {node} pass; use \
+                 `partition` or `network:reset`"
+            )));
+        }
+        let only_reads = journal
+            .since(fault.injected_at)
+            .iter()
+            .all(|it| matches!(it.nature(), Nature::Read | Nature::Preparation));
+        (!is_cluster || only_reads).then(|| {
+            Miss::Warning(format!(
+                "the fault `{text}` acts between nodes, and did not touch the test's requests; for those, use the place \
+                 `@clients+{node}`"
+            ))
+        })
+    }
+}
