@@ -10,6 +10,9 @@
 |---|---|
 | `storm` | what a test calls; start here |
 | `faults` | a fault as a block and as a handle |
+| `each_call` | the block whose calls are lost, one in each trial |
+| `trials` | runs a test again with fresh fixtures |
+| `catching` | finds out whether a test has caught exactly our error |
 | `answers` | the values that calls return |
 | `waiting` | `eventually` |
 | `plugin` | the fixtures, and the sharing of deployments |
@@ -27,18 +30,21 @@ The package is not called `stormglass`, because projects have copies of the clie
 """
 
 from .answers import Endpoint, Sentinel, Verdict
+from .each_call import EachCallBlock
 from .faults import AsyncFault, Fault, FaultBlock
-from .link import StormglassError
+from .link import StormglassError, StormglassWarning
 from .storm import AsyncStorm, Storm
 
 __all__ = [
     "AsyncFault",
     "AsyncStorm",
+    "EachCallBlock",
     "Endpoint",
     "Fault",
     "FaultBlock",
     "Sentinel",
     "Storm",
     "StormglassError",
+    "StormglassWarning",
     "Verdict",
 ]

@@ -21,8 +21,12 @@ class Deployment:
         self.link = Link(arguments, directory)
         #: The faults of this test whose blocks an exception has left, each with that exception.
         self.aborted: dict[int, BaseException] = {}
-        #: The blocks that this test has created and not entered, each with its fault.
+        #: The blocks that this test has created and not entered, each with the message for that.
         self.unused_blocks: dict[object, str] = {}
+        #: The block of `each_call` that this run of the test has entered.
+        self.block: object = None
+        #: Whether a test is between its first trial and its last one.
+        self.is_repeating = False
         self.nodes: list[str] = []
         #: Whether a fault was injected since the last `settle`.
         self.is_disturbed = False
@@ -40,6 +44,8 @@ class Deployment:
         self._finish_interrupted_test()
         self.aborted.clear()
         self.unused_blocks.clear()
+        self.link.complaints.clear()
+        self.block = None
         self._begin = self.link.send("begin", name=name)
         self._begin.wait()
 
@@ -63,12 +69,16 @@ class Deployment:
 
     def discard_faults(self) -> None:
         """A fault that has met no traffic must not fail a skipped test. The second call takes that complaint."""
-        with contextlib.suppress(StormglassError):
+        try:
             self.link.send("heal", aborted=True).wait(END_SECONDS)
             self.link.send("heal").wait(END_SECONDS)
+        except StormglassError as error:
+            error.expect()
 
-    def end(self, failure: Json | None, *, stop: bool) -> Json:
-        self._end = self.link.send("end", failure=failure, stop=stop)
+    def end(self, failure: Json | None, *, stop: bool, is_skipped: bool = False) -> Json:
+        complaints = self.link.complaints.copy()
+        expected = [number for number, request in complaints.items() if is_skipped or request.has_expected_error()]
+        self._end = self.link.send("end", failure=failure, stop=stop, expected=expected)
         self._begin = None
         self._needs_stop = not stop
         try:

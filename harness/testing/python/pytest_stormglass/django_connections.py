@@ -3,20 +3,32 @@
 from __future__ import annotations
 
 import sys
+from typing import Any
 
 from .deployment import END_SECONDS, Deployment
 
 __tracebackhide__ = True
 
 
-def close_broken() -> None:
-    """Django does this after each request, but not in tests."""
+def _open_connections() -> list[Any]:
     django_db = sys.modules.get("django.db")
     if not django_db or not sys.modules["django.conf"].settings.configured:
-        return
-    for connection in django_db.connections.all():
-        if connection.connection is not None and not connection.in_atomic_block and not connection.is_usable():
+        return []
+    return [connection for connection in django_db.connections.all() if connection.connection is not None]
+
+
+def close_broken() -> None:
+    """Django does this after each request, but not in tests."""
+    for connection in _open_connections():
+        if not connection.in_atomic_block and not connection.is_usable():
             connection.close()
+
+
+def reveal_transactions() -> None:
+    """A driver sends BEGIN only with the first statement, so Stormglass would take it for a part of the block."""
+    for connection in _open_connections():
+        if connection.in_atomic_block:
+            connection.is_usable()
 
 
 def protect_test_case(instance: object, deployment: Deployment) -> None:

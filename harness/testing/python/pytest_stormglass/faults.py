@@ -16,13 +16,17 @@ class _Injected:
     def __init__(self, deployment: Deployment, result: Json) -> None:
         self._deployment = deployment
         self._number: int = result["fault"]
-        #: The affected nodes. It is empty for a fault that is verified only at healing.
+        #: The affected nodes. For a fault that is verified at healing, it is empty until then.
         self.nodes: list[str] = result["nodes"]
-        #: What shows that the fault took effect, or `None` for a fault that is verified only at healing.
+        #: What shows that the fault took effect. For a fault that is verified at healing, it is `None` until then.
         self.evidence: Any = result["evidence"]
 
     def _heal(self) -> Request:
         return self._deployment.link.send("heal", fault=self._number)
+
+    def _update(self, healed: Json) -> None:
+        self.nodes = healed.get("nodes") or self.nodes
+        self.evidence = healed.get("evidence") or self.evidence
 
     def _abort(self, error: BaseException) -> Request:
         self._deployment.aborted[self._number] = error
@@ -34,14 +38,14 @@ class Fault(_Injected):
 
     def heal(self) -> None:
         """Returns once the effect is gone. A fault with a length first lasts that long."""
-        self._heal().wait()
+        self._update(self._heal().wait())
 
 
 class AsyncFault(_Injected):
     """Like `Fault`, for asyncio."""
 
     async def heal(self) -> None:
-        await self._heal().wait_async()
+        self._update(await self._heal().wait_async())
 
 
 def inject(deployment: Deployment, text: str, when: str | None) -> Fault:
@@ -82,7 +86,7 @@ class FaultBlock:
         self._text = text
         self._when = when
         self._entered: list[_Injected] = []
-        deployment.unused_blocks[self] = text
+        deployment.unused_blocks[self] = f'storm.fault("{text}") injected nothing; use `with`, or storm.inject'
 
     def __enter__(self) -> Fault:
         self._deployment.unused_blocks.pop(self, None)
@@ -93,11 +97,11 @@ class FaultBlock:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         fault = self._entered.pop()
         if error is None:
-            fault._heal().wait()
+            fault._update(fault._heal().wait())
             return
         # A second error would hide that of the test.
         with contextlib.suppress(StormglassError):
-            fault._abort(error).wait(ABORT_SECONDS)
+            fault._update(fault._abort(error).wait(ABORT_SECONDS))
 
     async def __aenter__(self) -> AsyncFault:
         self._deployment.unused_blocks.pop(self, None)
@@ -108,10 +112,10 @@ class FaultBlock:
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         fault = self._entered.pop()
         if error is None:
-            await fault._heal().wait_async()
+            fault._update(await fault._heal().wait_async())
             return
         healing = fault._abort(error)
         # A coroutine that is being closed must not wait.
         if not isinstance(error, GeneratorExit):
             with contextlib.suppress(StormglassError):
-                await healing.wait_async(ABORT_SECONDS)
+                fault._update(await healing.wait_async(ABORT_SECONDS))

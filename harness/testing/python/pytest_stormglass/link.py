@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import itertools
 import json
 import os
@@ -11,11 +12,14 @@ import shutil
 import subprocess
 import tempfile
 import threading
+import traceback
 from collections.abc import Sequence
 from concurrent import futures
 from pathlib import Path
+from types import FrameType
 from typing import Any
 
+from .catching import catches_exactly
 from .environment import original_environment
 from .program import installed_program
 
@@ -33,6 +37,16 @@ SIGNAL_SECONDS = 10
 
 class StormglassError(Exception):
     """Stormglass has refused a call, or could not carry it out."""
+
+    _is_expected = False
+
+    def expect(self) -> None:
+        """Keeps a fault that did not happen from failing the test, as `except StormglassError` does."""
+        self._is_expected = True
+
+
+class StormglassWarning(UserWarning):
+    """A test may have tried less than it seems to."""
 
 
 def find_program() -> str:
@@ -54,6 +68,8 @@ class Request:
     def __init__(self, operation: str) -> None:
         self._operation = operation
         self.answer: futures.Future[Json] = futures.Future()
+        self.error: StormglassError | None = None
+        self._callers: list[tuple[FrameType, int]] = []
         # Cancelling an asyncio task must not discard the answer.
         self.answer.set_running_or_notify_cancel()
 
@@ -75,9 +91,18 @@ class Request:
             raise StormglassError(f"Stormglass did not answer `{self._operation}` within {seconds} s")
         answer = self.answer.result()
         if "error" in answer:
-            raise StormglassError(answer["error"])
+            self.error = StormglassError(answer["error"])
+            self._callers = list(traceback.walk_stack(inspect.currentframe()))
+            raise self.error
         result: Json = answer["result"]
         return result
+
+    def has_expected_error(self) -> bool:
+        if self.error is None:
+            return False
+        # The traceback ends where the error was caught, but `assertRaises` removes it.
+        places = list(traceback.walk_tb(self.error.__traceback__)) or self._callers
+        return self.error._is_expected or any(catches_exactly(frame, line, StormglassError) for frame, line in places)
 
 
 class Link:
@@ -89,6 +114,8 @@ class Link:
         self._numbers = itertools.count(1)
         self._lock = threading.RLock()
         self._unanswered: dict[int, Request] = {}
+        #: The requests whose answers say that a fault did not happen, by the number of the complaint.
+        self.complaints: dict[int, Request] = {}
         self._exit_reason: str | None = None
         # A pipe could fill, and pytest's own stderr would keep its caller waiting after a kill.
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115
@@ -161,6 +188,8 @@ class Link:
         except (ValueError, KeyError, TypeError):
             # A wrapper script can print lines of its own.
             return
+        if answer.get("complaint") is not None:
+            self.complaints[answer["complaint"]] = request
         request.answer.set_result(answer)
 
     def _describe_exit(self, code: int) -> str:

@@ -17,6 +17,7 @@ __tracebackhide__ = True
 
 # From the narrowest to the widest.
 SCOPES = ("function", "class", "module", "session")
+STRICT = "stormglass_strict"
 EXAMPLE = '@pytest.mark.stormglass("redis")'
 FIXTURE = re.compile(r"(?<![^\s=])fixture:([^\W\d]\w*)(?!\S)")
 KEYWORDS: dict[str, tuple[tuple[type, ...], str]] = {
@@ -28,6 +29,8 @@ KEYWORDS: dict[str, tuple[tuple[type, ...], str]] = {
     "options": ((Mapping,), "a dict"),
     "out": ((str, os.PathLike), "a path"),
     "keep": ((bool,), "True or False"),
+    "strict": ((bool,), "True or False"),
+    "log_ignore": ((list, tuple), "a list"),
     "args": ((list, tuple), "a list"),
 }
 
@@ -56,7 +59,8 @@ def read_marker(test: pytest.Item, default: Marker | None) -> Marker:
             f"{test.name} has no target; add a marker such as {EXAMPLE}, "
             "or give all tests one with the setting `stormglass = redis` in pytest's configuration"
         )
-    return build_marker(_keywords(mark), [test.path.parent, test.config.rootpath])
+    given = {"strict": test.config.getini(STRICT), **_keywords(mark)}
+    return build_marker(given, [test.path.parent, test.config.rootpath])
 
 
 def resolve_fixtures(marker: Marker, request: pytest.FixtureRequest) -> Marker:
@@ -88,6 +92,9 @@ def build_marker(given: Mapping[str, Any], bases: Sequence[Path]) -> Marker:
         arguments.append(f"--out={os.fspath(given['out'])}")
     if given.get("keep"):
         arguments.append("--keep")
+    if given.get("strict"):
+        arguments.append("--strict")
+    arguments.extend(f"--log-ignore={text}" for text in given.get("log_ignore", ()))
     arguments.extend(map(str, given.get("args", ())))
     return Marker(tuple(arguments), scope, has_workload="workload" in given)
 

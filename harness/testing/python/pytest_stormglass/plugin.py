@@ -12,10 +12,11 @@ from . import django_connections
 from .deployment import Deployment
 from .judging import Judging, RunningTest
 from .link import StormglassError
-from .marker import KEYWORDS, SCOPES, Marker, read_marker, resolve_fixtures
+from .marker import KEYWORDS, SCOPES, STRICT, Marker, read_marker, resolve_fixtures
 from .program import is_in_ci, why_unsupported
 from .storm import Storm
 from .suite import EarlyStart, Suite
+from .trials import Timeouts
 
 __tracebackhide__ = True
 
@@ -55,9 +56,20 @@ class Deployments:
             watch = [os.getppid()] if hasattr(test.config, "workerinput") else []
             self._running[key] = Deployment(marker.arguments, test.config.rootpath, watch)
             # Finalizers run in reverse order, so the fixtures that use the deployment end before it.
-            owner.addfinalizer(lambda: _stop(self._running.pop(key)))
+            owner.addfinalizer(lambda: self._release(key))
         self._running[key].await_start()
         return self._running[key]
+
+    def _release(self, key: tuple[object, Marker]) -> None:
+        if not self._running[key].is_repeating:
+            _stop(self._running.pop(key))
+
+    @pytest.hookimpl(trylast=True, specname="pytest_runtest_teardown")
+    def pytest_release_after_trials(self, item: pytest.Item) -> None:
+        """The deployment of a test with `each_call` has outlived its finalizer."""
+        for owner, marker in list(self._running):
+            if owner is item:
+                self._release((owner, marker))
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any, None]:
@@ -76,7 +88,7 @@ class Deployments:
         self._settle()
 
     def _settle(self) -> None:
-        if self._default and self._default.is_disturbed:
+        if self._default and self._default.is_disturbed and not self._default.is_repeating:
             self._default.settle()
             django_connections.close_broken()
 
@@ -117,6 +129,7 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
         "`env.DATABASE_URL = {{ url }}`",
         type="linelist",
     )
+    parser.addini(STRICT, "Warnings about faults fail their tests, also those with a marker", type="bool")
     suite = Suite()
     for plugin in (suite, EarlyStart(suite)):
         pluginmanager.register(plugin, f"stormglass-{type(plugin).__name__}")
@@ -140,7 +153,8 @@ def pytest_configure(config: pytest.Config) -> None:
     suite = cast(Suite, config.pluginmanager.get_plugin("stormglass-Suite"))
     # If a conftest.py has loaded this plugin, it has missed the early start.
     suite.load(config)
-    for plugin in (Deployments(suite), Judging()):
+    timeouts = Timeouts()
+    for plugin in (Deployments(suite), Judging(timeouts), timeouts):
         config.pluginmanager.register(plugin, f"stormglass-{type(plugin).__name__}")
 
 
@@ -160,9 +174,13 @@ def _begin(request: pytest.FixtureRequest) -> Storm:
                 f"`{name}` has the deployment of an earlier test with another marker; "
                 "give both tests the same marker, or use a fixture of a narrower scope"
             )
-    deployment.begin(test.nodeid)
     if marker == _plugin(request, Suite).marker:
         django_connections.protect_test_case(request.instance, deployment)
+    if _plugin(request, Judging).is_repeating():
+        if not deployment.is_repeating:
+            raise StormglassError("the target's address has changed between two trials; give its fixture a wider scope")
+        return Storm(deployment)
+    deployment.begin(test.nodeid)
     # Only the stop checks a workload. Without one, the servers stay for the teardown of the user's fixtures.
     stops = marker.has_workload and _owner(test, marker.scope) is test
     _plugin(request, Judging).running = RunningTest(test, deployment, stops_deployment=stops)
@@ -196,7 +214,9 @@ def _stormglass(request: pytest.FixtureRequest) -> Iterator[Storm | None]:
     """Also judges a test that reaches the servers only through a fixture of a wider scope."""
     yield _plainly(_begin, request) if _is_fault_test(request.node) else None
     # With --setup-only, no report has ended the test.
-    _plugin(request, Judging).running = None
+    judging = _plugin(request, Judging)
+    if not judging.is_repeating():
+        judging.running = None
 
 
 @pytest.fixture

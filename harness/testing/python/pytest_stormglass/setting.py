@@ -11,10 +11,17 @@ from urllib.parse import unquote, urlsplit
 import pytest
 
 from .link import StormglassError
-from .marker import FIXTURE, Marker, build_marker, check_pytest_version
+from .marker import (
+    FIXTURE,
+    KEYWORDS,
+    STRICT,
+    Marker,
+    build_marker,
+    check_pytest_version,
+)
 from .storm import Storm
 
-KEYS = ("target", "env.NAME", "options.NAME", "scope", "workload", "nodes", "faults", "out", "keep", "args")
+KEYS = (*(key for key in KEYWORDS if key != "options"), "options.NAME", "env.NAME")
 FIELDS = ("url", "address", "host", "port", "user", "password", "database")
 PLACEHOLDER = re.compile(r"\{\{\s*(?:([^{}\s]+)\.)?([^{}\s]*)\s*\}\}")
 
@@ -41,7 +48,7 @@ def read_setting(config: pytest.Config) -> Setting | None:
     if not lines:
         return None
     check_pytest_version("it")
-    given = _keywords(lines)
+    given = {"strict": config.getini(STRICT), **_keywords(lines)}
     templates = given.pop("env")
     if not given.get("target"):
         raise StormglassError("the target is missing; add a line such as `target = postgres`")
@@ -65,6 +72,10 @@ def _keywords(lines: list[str]) -> dict[str, Any]:
         group, _, name = key.partition(".")
         if (f"{group}.NAME" if name else key) not in KEYS:
             raise StormglassError(f"unknown key `{key}`; expected one of: {', '.join(KEYS)}")
+        # A text can have any separator in it, so each has a line of its own.
+        if key == "log_ignore":
+            given.setdefault(key, []).append(text)
+            continue
         table = given[group] if name else given
         if (name or key) in table:
             raise StormglassError(f"`{key}` is given twice; write one `KEY = VALUE` for each key")
@@ -77,9 +88,9 @@ def _value(key: str, text: str) -> object:
         if not text.isdecimal():
             raise StormglassError(f"`nodes` must be a number, not `{text}`")
         return int(text)
-    if key == "keep":
+    if key in ("keep", "strict"):
         if text.lower() not in ("true", "false"):
-            raise StormglassError(f"`keep` must be true or false, not `{text}`")
+            raise StormglassError(f"`{key}` must be true or false, not `{text}`")
         return text.lower() == "true"
     try:
         return shlex.split(text) if key == "args" else text

@@ -5,6 +5,7 @@ from __future__ import annotations
 from . import faults, waiting
 from .answers import Endpoint, Verdict, read_endpoint, read_verdict
 from .deployment import Deployment
+from .each_call import EachCallBlock
 
 __tracebackhide__ = True
 
@@ -33,6 +34,10 @@ class Storm:
     def url(self, name: str | None = None) -> str:
         """Returns the endpoint's URL, with the login if the target has one."""
         return self.endpoint(name).url
+
+    def each_call(self) -> EachCallBlock:
+        """Returns a block. The test runs without a fault, and then with each request and each answer in it lost."""
+        return EachCallBlock(self._deployment)
 
     def fault(self, text: str, when: str | None = None) -> faults.FaultBlock:
         """Returns a block for `with` or `async with`, which injects the fault and heals it at its end."""

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import threading
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar, Union, overload
+from concurrent import futures
+from typing import Any, TypeVar, Union, overload
 
 __tracebackhide__ = True
 
@@ -19,16 +21,36 @@ POLL_SECONDS = 0.05
 MIN_ATTEMPT_SECONDS = 1
 
 
+def _now() -> float:
+    """freezegun stops `time.monotonic`, but not this clock."""
+    return time.clock_gettime(time.CLOCK_MONOTONIC)
+
+
+async def _wait(seconds: float, *tasks: asyncio.Future[Any]) -> None:
+    """Returns early if a task ends. freezegun also stops the timers of the event loop, so a thread keeps the time."""
+    elapsed: futures.Future[None] = futures.Future()
+    elapsed.set_running_or_notify_cancel()
+    alarm = asyncio.wrap_future(elapsed)
+    timer = threading.Timer(min(seconds, threading.TIMEOUT_MAX), elapsed.set_result, [None])
+    timer.daemon = True
+    timer.start()
+    try:
+        await asyncio.wait([alarm, *tasks], return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        timer.cancel()
+        alarm.cancel()
+
+
 class _Attempts:
     def __init__(self, within: float, ignoring: Errors) -> None:
         if not isinstance(within, (int, float)) or not within >= 0:
             raise ValueError(f"`within` is {within!r}; expected a number of seconds")
         self._within = within
-        self._deadline = time.monotonic() + within
+        self._deadline = _now() + within
         self._ignoring = ignoring
 
     def seconds_left(self) -> float:
-        return self._deadline - time.monotonic()
+        return self._deadline - _now()
 
     def failure(self, last: str) -> AssertionError:
         return AssertionError(f"the check did not return a true value within {self._within:g} s; {last}")
@@ -84,10 +106,10 @@ async def eventually_async(check: Callable[[], object], *, within: float = 30, i
     while True:
         attempt = asyncio.create_task(call())
         try:
-            done, _ = await asyncio.wait([attempt], timeout=max(attempts.seconds_left(), MIN_ATTEMPT_SECONDS))
+            await _wait(max(attempts.seconds_left(), MIN_ATTEMPT_SECONDS), attempt)
         finally:
             attempt.cancel()
-        if not done:
+        if not attempt.done():
             raise attempts.failure("its last call did not return")
         try:
             value = attempt.result()
@@ -97,4 +119,4 @@ async def eventually_async(check: Callable[[], object], *, within: float = 30, i
             if value:
                 return value
             attempts.tolerate_value(value)
-        await asyncio.sleep(POLL_SECONDS)
+        await _wait(POLL_SECONDS)

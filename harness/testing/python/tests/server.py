@@ -11,6 +11,8 @@ class Handler(socketserver.StreamRequestHandler):
             if line.startswith(b"PANIC"):
                 print("thread 'main' panicked at src/main.rs:7:5:\nthe ledger is negative", file=sys.stderr, flush=True)
                 os._exit(101)
+            if line.startswith(b"SURVIVE"):
+                print('Traceback (most recent call last):\n  File "a.py", line 1\nKeyError: no order', flush=True)
             self.wfile.write(b"+PONG\r\n")
 
 

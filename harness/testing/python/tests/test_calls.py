@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from freezegun import freeze_time
 from pytest_stormglass import Storm
 from pytest_stormglass.waiting import eventually_async
 
@@ -76,6 +77,12 @@ def test_eventually_returns_the_value_or_the_last_problem(eventually):
         eventually(values.pop)
     with pytest.raises(ValueError, match="number of seconds"):
         eventually(values.pop, within="30s")
+
+
+@pytest.mark.parametrize("eventually", [Storm.eventually, on_a_loop])
+def test_eventually_ends_under_a_frozen_clock(eventually):
+    with freeze_time(), pytest.raises(AssertionError, match="last returned None"):
+        eventually(lambda: None, within=0.1)
 
 
 def test_a_coroutine_is_not_taken_for_a_true_value():

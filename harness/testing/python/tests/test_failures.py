@@ -64,7 +64,7 @@ def test_skip_and_xfail_keep_their_meaning(project):
         "skip": "pytest.skip",
         "panic_and_skip": "failure",
         "known_bug": "pytest.xfail",
-        "known_panic": "pytest.xfail",
+        "known_panic": "failure",
         "fixed": "failure",
         "other_bug": "failure",
     }

@@ -122,6 +122,33 @@ def test_django_migrates_once_and_continues_after_a_kill(project, workers):
     assert (project.path / "migrated").read_text().count("auth") == max(workers, 1)
 
 
+def test_each_call_in_django_needs_real_commits(project):
+    login = [f"env.DB_{field.upper()} = {{{{ {field} }}}}" for field in ("host", "port", "user", "password")]
+    project.setting("postgres", "env.DB_NAME = {{ database }}", *login)
+    project.write("settings.py", DJANGO_SETTINGS)
+    project.tests("""
+        from django.contrib.auth.models import Group
+        from django.db.transaction import atomic
+        from django.test import TransactionTestCase
+        def create():
+            for name in "ab": Group.objects.create(name=name)
+        def check(storm, action):
+            with storm.each_call(): action()
+            assert Group.objects.count() in (0, 2)
+        def test_refused(db, storm): check(storm, create)
+        def test_half(transactional_db, storm): check(storm, create)
+        def test_atomic(transactional_db, storm): check(storm, atomic(create))
+        class TestClass(TransactionTestCase):
+            @pytest.fixture(autouse=True)
+            def keep(self, storm): self.storm = storm
+            def test_class(self): check(self.storm, atomic(create))
+    """)
+    results = project.run("--ds=settings")
+    assert results == {"refused": "failure", "half": "failure", "atomic": "passed", "class": "passed"}
+    assert "inside a transaction" in project.text["refused"]
+    assert "assert 1 in (0, 2)" in project.text["half"]
+
+
 @pytest.mark.parametrize("workers", [0, 1])
 def test_a_panic_in_an_ordinary_test_fails_the_run(project, workers):
     project.setting("server.toml", "env.PORT = {{ api.port }}")

@@ -1,0 +1,150 @@
+"""A test that runs once for each lost request and answer."""
+
+import re
+
+import pytest
+
+BANK = """
+import pytest, redis
+
+@pytest.fixture
+def db(storm):
+    with redis.Redis.from_url(storm.url()) as db:
+        db.mset({"a": 100, "b": 0})
+        yield db
+
+def transfer(db):
+    db.decrby("a", 30)
+    db.incrby("b", 30)
+
+def total(db):
+    return sum(map(int, db.mget("a", "b")))
+"""
+
+
+@pytest.fixture
+def bank(project):
+    project.write("bank.py", BANK)
+    return project
+
+
+@pytest.mark.quick
+def test_half_a_transfer_fails_with_a_line_that_repeats_it(bank):
+    bank.tests("""
+        from bank import *
+        pytestmark = pytest.mark.stormglass("redis")
+        def test_half(storm, db):
+            print("a", "trial")
+            with storm.each_call(): transfer(db)
+            assert total(db) == 100
+        def test_atomic(storm, db):
+            with storm.each_call(): db.transaction(lambda pipe: (pipe.multi(), transfer(pipe)))
+            assert total(db) == 100
+    """)
+    assert bank.run() == {"half": "failure", "atomic": "passed"}
+    assert "assert 70 == 100" in bank.text["half"]
+    assert bank.output().count("\na trial\n") == 1
+    (bank.env["STORMGLASS_CALL"],) = re.findall(r"STORMGLASS_CALL='(.*?)'", bank.text["half"])
+    assert bank.run("-k", "test_half") == {"half": "failure"}
+    assert "assert 70 == 100" in bank.text["half"]
+
+
+@pytest.mark.parametrize(("scope", "workers"), [("function", 0), ("module", 2)])
+def test_each_trial_has_fresh_function_fixtures(bank, scope, workers):
+    bank.tests(f"""
+        from bank import *
+        pytestmark = pytest.mark.stormglass("redis", scope="{scope}")
+        @pytest.fixture(scope="class")
+        def runs():
+            runs = []
+            yield runs
+            assert len(runs) % 5 == 0
+        class TestClass:
+            @pytest.mark.parametrize("n", [1, 2])
+            def test_fresh(self, storm, db, tmp_path, caplog, capsys, runs, n):
+                assert not vars(self) and total(db) == 100
+                self.used = (tmp_path / "new").mkdir()
+                runs.append(n)
+                with storm.each_call(): transfer(db)
+            @pytest.fixture
+            async def client(self, storm):
+                async with redis.asyncio.from_url(storm.url()) as self.db: yield
+            async def test_async(self, storm, db, client):
+                async with storm.each_call():
+                    await self.db.decrby("a", 30)
+                    await self.db.incrby("b", 30)
+                assert total(db) == 100
+        class TestCase(unittest.TestCase):
+            @pytest.fixture(autouse=True)
+            def take(self, storm, db): self.storm, self.db = storm, db
+            def test_unittest(self):
+                with self.storm.each_call(): transfer(self.db)
+                assert total(self.db) == 100
+    """)
+    results = bank.run(f"-n{workers}", "--timeout=100")
+    assert results == {"fresh[1]": "passed", "fresh[2]": "passed", "async": "failure", "unittest": "failure"}
+    for name in ["async", "unittest"]:
+        assert "assert 70 == 100" in bank.text[name]
+
+
+def test_only_the_error_of_a_fault_is_swallowed(bank):
+    bank.tests("""
+        from bank import *
+        pytestmark = pytest.mark.stormglass("redis", scope="module")
+        def test_assertion(storm, db):
+            with storm.each_call():
+                try: transfer(db)
+                except redis.ConnectionError: assert False
+        def test_own_error(storm, db):
+            with storm.each_call(): raise KeyError(transfer(db))
+        @pytest.mark.xfail
+        def test_no_call(storm):
+            with pytest.raises(Exception), storm.each_call(): pass
+        def test_no_with(storm): storm.each_call()
+        def test_twice(storm, db):
+            for _ in range(2):
+                with storm.each_call(): transfer(db)
+        @pytest.fixture
+        def once(db): assert db.incr("runs") == 1
+        def test_old_data(storm, db, once):
+            with storm.each_call(): transfer(db)
+        @pytest.fixture
+        def audit(db):
+            yield
+            assert total(db) == 100
+        def test_teardown(storm, db, audit):
+            with storm.each_call(): transfer(db)
+        def test_skip(storm):
+            with storm.each_call(): pytest.skip()
+        @pytest.mark.xfail(strict=True, raises=AssertionError)
+        def test_known(storm, db):
+            with storm.each_call(): transfer(db)
+            assert total(db) == 100
+    """)
+    results = bank.run()
+    assert results.pop("skip") == "pytest.skip"
+    assert results.pop("known") == "pytest.xfail"
+    assert set(results.values()) == {"failure"}
+    assert {name for name in results if "STORMGLASS_CALL" in bank.text[name]} == {"assertion", "teardown"}
+
+
+def test_a_hang_fails_only_its_test(bank):
+    bank.tests("""
+        from bank import *
+        pytestmark = pytest.mark.stormglass("redis")
+        def test_blocked(storm, db):
+            with storm.each_call(): db.incr("b")
+            if total(db) == 100: threading.Event().wait(150)
+        async def test_async(storm, db):
+            async with storm.each_call():
+                try: db.incr("b")
+                except redis.ConnectionError: await asyncio.sleep(150 if total(db) == 100 else 0)
+        @pytest.mark.timeout(5, func_only=True)
+        def test_timeout(storm, db): test_blocked(storm, db)
+        def test_next(db): pass
+    """)
+    assert bank.run("-n2") == {"blocked": "failure", "async": "failure", "timeout": "failure", "next": "passed"}
+    for name in ["blocked", "async"]:
+        assert "the trial did not end" in bank.text[name]
+        assert "STORMGLASS_CALL='before:" in bank.text[name]
+    assert "Timeout" in bank.text["timeout"]
