@@ -155,6 +155,9 @@ pub struct PartSeen {
     /// Whether `address` describes a shard.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_shard: bool,
+    /// Whether it counts new connections, and not requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_new_connections: bool,
     /// In the first seconds of the load, unless a fault came earlier.
     pub at_first: Counts,
     /// Until the first fault.

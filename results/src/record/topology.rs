@@ -52,7 +52,7 @@ pub struct ConnectionsEvent {
     pub renewing: Vec<u32>,
     /// Whether those clients together could use every server that an application can.
     pub renewing_reach_all: bool,
-    /// If there were none, the nodes through one of which every connection must go.
+    /// If they could not, the nodes through one of which every connection must go.
     pub unwatched_entrances: Vec<String>,
 }
 

@@ -12,7 +12,7 @@
 //! | `entrances` | when the given addresses took no new connection, if no client tried |
 //! | `latency`, `unsent` | the percentiles of the latencies, with the requests that were due while every client waited |
 //! | `shares` | the share of successes of each part, before the faults and since. A run keeps it while it goes on |
-//! | `silent_shards` | the shards that take no change in the recovery |
+//! | `silent_shards`, `new_connections` | the shards that take no change in the recovery |
 //! | `sample`, `assertions` | whether a share has changed, and whether assertions have stopped failing |
 //! | `stalls` | the time in which the harness itself did not run |
 //!
@@ -25,6 +25,7 @@ pub(crate) mod entrances;
 mod guesses;
 pub(crate) mod latency;
 pub(crate) mod measure;
+mod new_connections;
 pub(crate) mod outages;
 mod pauses;
 mod places;

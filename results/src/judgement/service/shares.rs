@@ -11,6 +11,7 @@ use checkers::{Event, EventType, Extra, Name};
 use super::answers::{Class, Classifier};
 use super::assertions::{Assertions, INTERVALS};
 use super::measure::{ProgressMeasure, ProgressRules};
+use super::new_connections::NewConnections;
 use super::silent_shards::SilentShards;
 use super::wording::{self, Wording, is_from_server};
 use super::{DELAYED, SECOND};
@@ -19,7 +20,7 @@ use crate::record::nemesis::events::{
     Action, BrokenRuleEvent, FaultEvent, FromValue, Payload, PhaseEvent, phase,
 };
 use crate::record::recovery_wait::{Counts, PartSeen, Sighting};
-use crate::record::topology::{self, ShardsEvent};
+use crate::record::topology::{self, ConnectionsEvent, ShardsEvent};
 use crate::text::shorten;
 
 /// So many of the latest answers are kept for each operation at each address.
@@ -90,6 +91,7 @@ pub struct Shares {
     op_timeout: u64,
     cells: BTreeMap<(Name, Side), Cell>,
     shards: SilentShards,
+    new_connections: NewConnections,
     classifier: Classifier,
     /// The unmarked errors from before the first fault.
     usual: HashSet<Wording>,
@@ -125,6 +127,7 @@ impl Shares {
             op_timeout,
             cells: BTreeMap::new(),
             shards: SilentShards::default(),
+            new_connections: NewConnections::default(),
             classifier: Classifier::default(),
             usual: HashSet::new(),
             of_failures: HashSet::new(),
@@ -184,11 +187,16 @@ impl Shares {
                     self.end_baseline(event.time);
                     self.in_force.clear();
                     self.shards.is_recovering = true;
+                    self.new_connections.recovery_began.get_or_insert(event.time);
                 }
                 _ => {}
             }
         } else if event.f == *ShardsEvent::NAME {
             self.shards.layout = topology::read(&event.value);
+        } else if event.f == *ConnectionsEvent::NAME {
+            let connections =
+                topology::read(&event.value).filter(|it: &ConnectionsEvent| it.renewing_reach_all);
+            self.new_connections.clients = connections.unwrap_or_default().renewing;
         } else if event.f == *LongerWaitEvent::NAME {
             self.resumed_at = event.time;
         } else if event.f == *BrokenRuleEvent::NAME {
@@ -299,6 +307,9 @@ impl Shares {
         }
         if is_change {
             self.shards.note(event, sighting);
+            let error =
+                (sighting == Sighting::Failed).then(|| shorten(&wording::text(fields), MAX_ERROR_CHARS));
+            self.new_connections.note(client as u32, from, error);
         }
         let key = (event.f.clone(), (client % self.addresses.len().max(1), is_change));
         if self.cells.len() >= MAX_CELLS && !self.cells.contains_key(&key) {
@@ -391,7 +402,7 @@ impl Shares {
     pub fn parts(&self, exempt: &[String], now: u64) -> Vec<PartSeen> {
         // Clients of a lock wait for each other, and those of an election need no majority.
         if self.rules.measure != ProgressMeasure::Changes {
-            return Vec::from_iter(self.shards.part());
+            return self.shards.part().into_iter().chain(self.see_new_connections()).collect();
         }
         let sides = self.sides_in_service(exempt);
         let see = |is_part: &dyn Fn(&Name, Side) -> bool| {
@@ -421,7 +432,27 @@ impl Shares {
         }
         parts.extend(self.shards.part());
         let service_before_faults = parts[0].before_faults;
-        parts.into_iter().map(|part| PartSeen { service_before_faults, ..part }).collect()
+        parts
+            .into_iter()
+            .map(|part| PartSeen { service_before_faults, ..part })
+            .chain(self.see_new_connections())
+            .collect()
+    }
+
+    fn see_new_connections(&self) -> Option<PartSeen> {
+        let periods = self.new_connections.troubled(self.healed_at)?;
+        let earlier = Counts { served: self.new_connections.flawless, ..Counts::default() };
+        let cell = Cell {
+            all: [earlier, periods.iter().map(|it| it.sighting).collect()].into_iter().sum(),
+            before_faults: Some(earlier),
+            recent: periods
+                .iter()
+                .map(|it| Answer { from: it.from, to: it.from, sighting: it.sighting })
+                .collect(),
+            last_error: self.new_connections.last_error.clone(),
+            ..Cell::default()
+        };
+        Some(PartSeen { is_new_connections: true, service_before_faults: earlier, ..self.see(&[&cell], 0) })
     }
 
     /// Returns the addresses that must serve each kind of request. A standby need not, and each standby that has

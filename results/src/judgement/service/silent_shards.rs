@@ -15,6 +15,8 @@ const RETIRED_AFTER: u64 = 50;
 struct Silent {
     name: String,
     failures: u64,
+    /// Whether it was failing when the recovery began.
+    is_old: bool,
     /// The number of all requests at its last one.
     asked_at: u64,
 }
@@ -40,7 +42,12 @@ impl SilentShards {
             self.successes += 1;
             self.silent.remove(shard);
         } else if sighting == Sighting::Failed && self.silent.len() < MAX_SHARDS {
-            let new = || Silent { name: layout.describe(shard), failures: 0, asked_at: 0 };
+            let new = || Silent {
+                name: layout.describe(shard),
+                failures: 0,
+                is_old: !self.is_recovering,
+                asked_at: 0,
+            };
             let silent = self.silent.entry(shard.to_owned()).or_insert_with(new);
             silent.failures += u64::from(self.is_recovering);
             silent.asked_at = self.requests;
@@ -54,7 +61,8 @@ impl SilentShards {
         let worst =
             self.silent.values().max_by_key(|silent| silent.failures).filter(|_| self.is_recovering)?;
         // The latest failure of each can be chance.
-        let failed = self.silent.values().map(|silent| silent.failures.saturating_sub(1)).sum();
+        let repeated: u64 = self.silent.values().map(|silent| silent.failures.saturating_sub(1)).sum();
+        let failed = repeated.max(self.silent.values().any(|it| it.is_old && it.failures > 0).into());
         let since_healing = Counts { failed, ..Counts::default() };
         Some(PartSeen {
             address: Some(worst.name.clone()),

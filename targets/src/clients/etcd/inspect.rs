@@ -33,6 +33,7 @@ pub(crate) struct ClusterMember {
 /// The state of one member. A field is `None` if the member does not reveal it to this user.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Description {
+    pub(crate) cluster: Option<u64>,
     pub(crate) version: Option<String>,
     pub(crate) leader: Option<bool>,
     pub(crate) learner: bool,
@@ -87,6 +88,7 @@ impl EtcdClient {
             status => status?,
         };
         Ok(Description {
+            cluster: Some(status.header.cluster_id),
             leader: Some(status.is_leader()),
             version: Some(status.version),
             learner: status.learner,
@@ -105,6 +107,7 @@ impl EtcdClient {
         let (metrics, version) = tokio::join!(self.page(address, "/metrics"), self.page(address, "/version"));
         let version: serde_json::Value = serde_json::from_str(&version).unwrap_or_default();
         Description {
+            cluster: None,
             version: version["etcdserver"].as_str().map(str::to_owned),
             leader: metric(&metrics, "etcd_server_is_leader").map(|value| value == 1),
             learner: metric(&metrics, "etcd_server_is_learner") == Some(1),

@@ -110,6 +110,8 @@ struct Shared {
     modes: Modes,
     login: login::Login,
     leases: leases::Leases,
+    /// The id of the cluster that has described itself first.
+    cluster: std::sync::OnceLock<u64>,
 }
 
 impl EtcdClient {
@@ -119,6 +121,7 @@ impl EtcdClient {
             modes,
             login: Default::default(),
             leases: Default::default(),
+            cluster: Default::default(),
         }))
     }
 
@@ -156,6 +159,10 @@ fn value_of(pair: &KeyValue) -> Value {
 impl Protocol for EtcdClient {
     async fn describe(&self, address: &str) -> Option<ServerInfo> {
         let member = EtcdClient::describe(self, address).await.ok()?;
+        // A front that leads to another cluster has stopped answering for this one.
+        if member.cluster.is_some_and(|id| id != *self.0.cluster.get_or_init(|| id)) {
+            return None;
+        }
         Some(ServerInfo {
             role: member.role().map(str::to_owned),
             version: member.version,

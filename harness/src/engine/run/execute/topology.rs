@@ -27,7 +27,7 @@ impl Phases<'_> {
         let addresses = if fronts.is_empty() { self.plan.endpoints.len() } else { fronts.len() };
         // A client of etcd keeps to its member, and one of Redis finds the primary.
         let find_primary = fronts.is_empty() && self.plan.target.name() != "etcd";
-        let has_entrances = renewing.is_empty() && (addresses == 1 || !fronts.is_empty());
+        let has_entrances = renewing.len() < addresses && (addresses == 1 || !fronts.is_empty());
         ConnectionsEvent {
             renewing_reach_all: find_primary || renewing.len() >= addresses,
             unwatched_entrances: self

@@ -7,7 +7,7 @@ use workloads::Capability;
 
 use crate::engine::plan::Plan;
 
-/// With these, the servers get at most four further connections a second, each to a few of them.
+/// With these, servers with up to two fronts get at most four further connections a second, each to a few of them.
 const MAX_CLIENTS: u32 = 2;
 const LIFETIME_NS: u64 = 500_000_000;
 /// The first operation on a connection has no latency to judge, so others must follow it.
@@ -37,7 +37,10 @@ impl Renewal {
         if plan.endpoints.is_empty() || plan.has_client_program() || needs_session {
             return Renewal::default();
         }
-        Renewal(vec![Connection::default(); (plan.concurrency / 2).clamp(1, MAX_CLIENTS) as usize])
+        let usual = (plan.concurrency / 2).clamp(1, MAX_CLIENTS) as usize;
+        // Each front needs one, if that leaves a client that keeps its connection.
+        let fronts = Some(plan.fronts.len()).filter(|count| *count < plan.concurrency as usize);
+        Renewal(vec![Connection::default(); usual.max(fronts.unwrap_or(0))])
     }
 
     pub(in crate::engine::run) fn clients(&self) -> Vec<u32> {
@@ -55,7 +58,8 @@ impl Renewal {
         }
         let is_old =
             connection.operations >= MIN_OPERATIONS && completion.time >= connection.opened_at + LIFETIME_NS;
-        let is_idle = connection.locks == 0 && completion.event_type == EventType::Ok;
+        let is_idle =
+            connection.locks == 0 && (completion.event_type == EventType::Ok || completion.f == *"acquire");
         let is_due = is_old && is_idle || completion.event_type == EventType::Info;
         if is_due {
             *connection = Connection { opened_at: completion.time, ..Connection::default() };

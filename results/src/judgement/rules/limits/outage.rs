@@ -48,9 +48,12 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
         return unproven(at_most, ms, "too few were sent to prove one outage; raise --rate");
     }
     let end = run.service.requests().last().map_or(0, |request| request.to);
-    for (from, to) in entrances::closures(run.log).into_iter().map(|(from, to)| (from, to.unwrap_or(end))) {
-        // Clients that lose their connections measure the outage themselves.
-        if to > from.saturating_add(limit) && !outages.iter().any(|(_, it)| it.from < to && it.to > from) {
+    for entrances::Closure { from, to, seen } in entrances::closures(run.log) {
+        let to = to.unwrap_or(end);
+        // Clients that lose their connections measure the outage themselves, and more exactly.
+        let is_measured = outages.iter().any(|(_, it)| it.from < to && it.to > from);
+        let span = if is_measured { seen.start..seen.end.min(to) } else { from..to };
+        if span.end > span.start.saturating_add(limit) {
             let sentence = format!("for up to {}, {}", beside(to - from, limit), entrances::DOUBT);
             return unproven(to - from, ms, "").saying(sentence, Vec::new());
         }

@@ -43,7 +43,7 @@ pub fn recorded(log: &NemesisLog) -> Recovery {
     };
     let all = log.marks_of::<Recovery>().map(conclude);
     let recovery = all.max_by_key(|recovery| recovery.recovered == Some(false)).unwrap_or_default();
-    if recovery.recovered == Some(true) && matches!(entrances::closures(log).last(), Some((_, None))) {
+    if recovery.recovered == Some(true) && entrances::closures(log).iter().any(|it| it.to.is_none()) {
         return Recovery { recovered: None, reason: format!("at the end, {}", entrances::DOUBT), ..recovery };
     }
     recovery

@@ -162,8 +162,10 @@ impl PartSeen {
 
     /// Returns whether wider parts speak for it: one failure of one operation at one address can be a dead connection.
     fn is_covered(&self) -> bool {
-        (self.is_shard || self.operation.is_some() && self.address.is_some())
-            && self.since_healing.failures() < 2
+        match self.since_healing.failures() {
+            failures if self.is_shard => failures == 0,
+            failures => self.operation.is_some() && self.address.is_some() && failures < 2,
+        }
     }
 
     /// Returns whether the answers since the last failure are too many to be luck.
@@ -260,6 +262,7 @@ impl PartSeen {
     /// Returns a plural such as `changes at api-2`.
     pub(crate) fn name(&self) -> String {
         let requests = match (&self.operation, self.changes) {
+            _ if self.is_new_connections => "new connections".to_owned(),
             (Some(f), _) => format!("`{}` requests", clean(f, MAX_NAME_BYTES)),
             (None, Some(true)) => "changes".to_owned(),
             (None, Some(false)) => "reads".to_owned(),
@@ -279,7 +282,7 @@ impl PartSeen {
             && self.has_declined_since(self.at_first);
         let (earlier, when) = match self.before_faults.answers() {
             _ if began_early => (self.at_first, "at the start"),
-            0 => (self.before_healing, "earlier"),
+            count if count == 0 || self.is_new_connections => (self.before_healing, "earlier"),
             _ => (self.before_faults, "before the faults"),
         };
         let counts = format!(
