@@ -11,6 +11,7 @@ use data_encoding::HEXUPPER;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 pub(crate) const ESTABLISHED: u8 = 1;
+pub(crate) const TIME_WAIT: u8 = 6;
 pub(crate) const LISTENING: u8 = 10;
 const INODE_COLUMN: usize = 9;
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
@@ -27,6 +28,13 @@ pub(crate) struct Socket {
 
 pub(crate) fn tcp() -> Vec<Socket> {
     dump(u32::MAX).unwrap_or_else(|| from_proc("tcp"))
+}
+
+/// Leaves out the ended connections, of which there can be very many.
+pub(crate) fn connected() -> Vec<Socket> {
+    let mut all = dump(!(1 << LISTENING | 1 << TIME_WAIT)).unwrap_or_else(|| from_proc("tcp"));
+    all.retain(|socket| ![LISTENING, TIME_WAIT].contains(&socket.state));
+    all
 }
 
 pub(crate) fn listening() -> Vec<Socket> {
@@ -49,6 +57,13 @@ pub(crate) fn of_process(pid: i32) -> BTreeSet<u64> {
     links
         .filter_map(|link| link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok())
         .collect()
+}
+
+/// Returns whether a process forbids others to see its sockets, as one does that has changed its user.
+pub(crate) fn are_hidden(pid: i32) -> bool {
+    let _owner = super::user::Peer::of(pid);
+    std::fs::read_link(format!("/proc/{pid}/exe"))
+        .is_err_and(|it| it.kind() == std::io::ErrorKind::PermissionDenied)
 }
 
 pub(crate) fn from_proc(protocol: &str) -> Vec<Socket> {

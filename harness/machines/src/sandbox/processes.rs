@@ -132,9 +132,25 @@ fn become_init(watch: OwnedFd, init: &Init<'_>) -> Result<(), SandboxError> {
     setpgid(Pid::from_raw(0), Pid::from_raw(0)).map_err(SandboxError::system("create a process group"))
 }
 
+fn replace_command_line(text: &[u8]) -> Option<()> {
+    use std::os::unix::fs::FileExt;
+    /// Of the fields after the name, in proc_pid_stat(5).
+    const ARG_START: usize = 45;
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    let mut bounds = stat.rsplit_once(')')?.1.split_whitespace().skip(ARG_START).flat_map(str::parse::<u64>);
+    let start = bounds.next()?;
+    let mut line = text.to_vec();
+    line.resize(bounds.next()?.checked_sub(start + 1)? as usize, 0);
+    std::fs::File::options().write(true).open("/proc/self/mem").ok()?.write_all_at(&line, start).ok()
+}
+
 /// Runs as process 1: relays signals, reaps orphans, and exits with the controller.
 fn run_init(controller: Pid, init: &Init<'_>) -> ! {
     name_process(init.name);
+    // The kernel ends a namespace with its first process, but `pkill -f` must not hit one that cleans up by itself.
+    if std::process::id() != 1 {
+        replace_command_line(init.name.to_bytes());
+    }
     let code = loop {
         match waited_for().wait() {
             Ok(Signal::SIGCHLD) => {

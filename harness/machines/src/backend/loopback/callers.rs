@@ -12,7 +12,7 @@ use crate::nodes::socket_table;
 // The proxy knows a caller by a number. That of a node is its index.
 /// The harness, which no fault concerns.
 pub(super) const HARNESS: u32 = 100;
-/// A caller whose socket was closed before it was found.
+/// A caller whose socket was closed before it was found, or whose process hides its sockets.
 pub(super) const UNKNOWN: u32 = 101;
 /// Any client. Those that have a lane of their own follow, by their numbers.
 pub(super) const CLIENTS: u32 = 102;
@@ -73,8 +73,16 @@ impl Callers {
                     .map_or(stranger, |node| node as u32),
             )
         };
+        let of_others = || {
+            let hides = |node: &usize| self.0[*node].known().into_iter().any(socket_table::are_hidden);
+            match Vec::from_iter((0..self.0.len()).filter(hides))[..] {
+                [] => of_any_process(),
+                [node] => of_any_process().or(Some(node as u32)),
+                _ => Some(UNKNOWN),
+            }
+        };
         node_among(Roster::known)
             .or_else(|| holds(std::process::id() as i32).then_some(stranger))
-            .or_else(of_any_process)
+            .or_else(of_others)
     }
 }

@@ -1,7 +1,7 @@
 //! Finds TCP connections between nodes that do not pass a relay. No fault reaches those.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, SocketAddrV4};
 
 use targets::internal::unsandboxed::Row;
 
@@ -38,4 +38,36 @@ pub(super) fn find(relays: &Relays) -> BTreeSet<Detour> {
         }
     }
     found
+}
+
+/// Finds short connections that end with a reset. They leave no trace, so only frequent looks catch some of them.
+#[derive(Default)]
+pub(super) struct Fleeting {
+    /// The direct connections of the last look, each with whether it was new then.
+    open: BTreeMap<(SocketAddrV4, SocketAddrV4), bool>,
+    /// Most are missed, so one speaks against every later fault.
+    pub(super) is_seen: bool,
+}
+
+impl Fleeting {
+    /// This blocks.
+    pub(super) fn look(&mut self, relays: &Relays) {
+        let is_in = |row, end: SocketAddr| relays.block.node_at(row, end.ip()).is_some();
+        let mut open = BTreeMap::new();
+        for socket in socket_table::connected() {
+            if let (SocketAddr::V4(source), SocketAddr::V4(server)) = (socket.local, socket.remote)
+                && is_in(Row::OwnPeer, socket.remote)
+                && !is_in(Row::Peer, socket.local)
+                && relays.has_server_at(socket.remote)
+            {
+                open.insert((source, server), !self.open.contains_key(&(source, server)));
+            }
+        }
+        for ((source, server), was_new) in std::mem::replace(&mut self.open, open) {
+            let has_trace = || {
+                socket_table::find(source, server).or_else(|| socket_table::find(server, source)).is_some()
+            };
+            self.is_seen |= was_new && !has_trace();
+        }
+    }
 }

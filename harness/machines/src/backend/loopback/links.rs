@@ -4,6 +4,7 @@
 //! and that none of it went another way.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use targets::proxy::Proxy;
 
 use super::Options;
 use super::callers::{CLIENTS, HARNESS, UNKNOWN, lone_client};
-use super::detours::{self, Detour};
+use super::detours::{self, Detour, Fleeting};
 use super::relays::Relays;
 use super::rules::{Treatment, Way, WayRule};
 use crate::nodes::links::{
@@ -26,6 +27,9 @@ use crate::nodes::links::{
 };
 
 const DETOUR_INTERVAL: Duration = Duration::from_millis(250);
+const FLEETING_INTERVAL: Duration = Duration::from_millis(10);
+/// Fewer connections without a known caller can be the last ones of a killed server.
+const HABIT: u64 = 3;
 /// The faults on connections use the ids of their steps.
 const FIRST_RULE: u64 = 1 << 62;
 
@@ -48,12 +52,15 @@ struct State {
     rules_made: u64,
     /// The result of the last search.
     detours: BTreeSet<Detour>,
+    has_fleeting_detours: bool,
 }
 
 struct Active {
     id: u64,
     treatment: Treatment,
     has_detour: bool,
+    /// Their number when it began.
+    unknown_callers: u64,
 }
 
 fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
@@ -63,13 +70,14 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 /// Marks the active faults that traffic goes around. This blocks.
 fn note_detours(relays: &Relays, state: &Mutex<State>) {
     let found = detours::find(relays);
-    let State { active, detours: earlier, .. } = &mut *lock(state);
+    let State { active, detours: earlier, has_fleeting_detours, .. } = &mut *lock(state);
     for ((_, way), active) in active.iter_mut().filter(|((_, way), _)| way.from.max(way.to) < HARNESS) {
         let ends = [way.from as usize, way.to as usize];
-        active.has_detour |= found.iter().any(|detour| match *detour {
-            Detour::Open(one, other) => ends == [one, other] || ends == [other, one],
-            Detour::Closed(_, node) => ends.contains(&node) && !earlier.contains(detour),
-        });
+        active.has_detour |= *has_fleeting_detours
+            || found.iter().any(|detour| match *detour {
+                Detour::Open(one, other) => ends == [one, other] || ends == [other, one],
+                Detour::Closed(_, node) => ends.contains(&node) && !earlier.contains(detour),
+            });
     }
     *earlier = found;
 }
@@ -85,6 +93,15 @@ impl RelayLinks {
                 note_detours(&watched.relays, &watched.state);
             }
         });
+        if links.relays.has_users_servers {
+            let watched = Arc::clone(&links);
+            let fleeting = Arc::new(Mutex::new(Fleeting::default()));
+            links.relays.repeat(FLEETING_INTERVAL, move || {
+                let mut fleeting = fleeting.lock().unwrap_or_else(PoisonError::into_inner);
+                fleeting.look(&watched.relays);
+                lock(&watched.state).has_fleeting_detours = fleeting.is_seen;
+            });
+        }
         links
     }
 
@@ -117,7 +134,15 @@ impl RelayLinks {
             *rules_made += 1;
             let id = earlier.map_or(FIRST_RULE + *rules_made, |it| it.id);
             proxy.inject(id, Arc::new(WayRule::new(way, treatment, self.options.local.seed ^ *rules_made)));
-            active.insert((layer, way), Active { id, treatment, has_detour: false });
+            active.insert(
+                (layer, way),
+                Active {
+                    id,
+                    treatment,
+                    has_detour: false,
+                    unknown_callers: self.relays.unknown_callers.load(Relaxed),
+                },
+            );
         }
         let affected = proxy.open_links().into_iter().filter(|link| wanted.keys().any(|way| way.has(*link)));
         let mut evidence = json!({"relayed_links": wanted.len(), "connections_on_them": affected.count()});
@@ -135,6 +160,18 @@ impl RelayLinks {
                     .counts
                     .into_iter()
                     .for_each(|(name, count)| *counts.entry(name).or_default() += count);
+            }
+            // The rule has also hit those callers that were on the server's own side.
+            let is_habit = self.relays.unknown_callers.load(Relaxed) >= active.unknown_callers + HABIT;
+            if is_habit
+                && self.relays.has_users_servers
+                && effects.links.iter().any(|link| link.client == UNKNOWN)
+            {
+                evidence[ESCAPED] = json!(true);
+                evidence[NO_EFFECT] = json!(
+                    "the relays could not tell which nodes made some connections; bind their sources to {{ node.ip }}, \
+                     or use a sandbox"
+                );
             }
             if active.has_detour {
                 let [from, to] = [way.from, way.to].map(|node| &self.names[node as usize]);

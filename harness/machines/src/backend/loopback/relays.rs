@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -26,9 +27,11 @@ pub(super) struct Relays {
     pub(super) block: Block,
     pub(super) proxy: Arc<Proxy>,
     pub(super) callers: Arc<Callers>,
+    /// The number of connections between nodes whose caller was not found.
+    pub(super) unknown_callers: Arc<AtomicU64>,
     nodes: usize,
     /// The user's servers may call each other at their client addresses.
-    has_users_servers: bool,
+    pub(super) has_users_servers: bool,
     /// The caller of each lane.
     pub(super) lanes: Vec<u32>,
     runtime: Handle,
@@ -54,6 +57,7 @@ impl Relays {
             block,
             proxy: Arc::new(proxy),
             callers: Arc::new(Callers::new(nodes)),
+            unknown_callers: Arc::default(),
             nodes,
             has_users_servers: options.needs.consent && nodes > 1,
             lanes,
@@ -154,11 +158,19 @@ impl Relays {
 
     fn identified(&self, relay: SocketAddrV4, stranger: u32) -> RelayUsers {
         let callers = Arc::clone(&self.callers);
+        let unknown = Arc::clone(&self.unknown_callers);
+        let block = self.block;
+        let identify = move |source: SocketAddr| {
+            let bound =
+                [Row::OwnPeer, Row::OwnClient].into_iter().find_map(|row| block.node_at(row, source.ip()));
+            let caller = bound.map_or_else(|| callers.identify(source, relay, stranger), |node| node as u32);
+            // The harness's probes of client ports close at once too.
+            unknown.fetch_add(u64::from(caller == UNKNOWN && stranger != HARNESS), Relaxed);
+            caller
+        };
         RelayUsers::Several(Box::new(move |source| {
-            let callers = Arc::clone(&callers);
-            spawn_blocking(move || callers.identify(source, relay, stranger))
-                .map(|it| it.unwrap_or(UNKNOWN))
-                .boxed()
+            let identify = identify.clone();
+            spawn_blocking(move || identify(source)).map(|it| it.unwrap_or(UNKNOWN)).boxed()
         }))
     }
 }
