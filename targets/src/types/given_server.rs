@@ -62,7 +62,9 @@ impl GivenServer {
             None => place.to_owned(),
         };
         let (scheme, rest) = place.trim().split_once("://").unwrap_or((usual_scheme, place.trim()));
-        let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        // JDBC has the properties of SQL Server after a semicolon.
+        let ends = |c| "/?#".contains(c) || c == ';' && scheme.ends_with("sqlserver");
+        let (authority, tail) = rest.split_at(rest.find(ends).unwrap_or(rest.len()));
         let (login, host) = authority.split_at(authority.rfind('@').map_or(0, |at| at + 1));
         let mut keys = tail.split(['?', '&']).skip(1).filter_map(|pair| Some(pair.split_once('=')?.0));
         if host.contains(',') || scheme.ends_with("+srv") || keys.any(|key| OTHER_WAYS.contains(&key)) {
@@ -104,6 +106,15 @@ impl GivenServer {
     /// Returns its URL with another address.
     pub(crate) fn url_at(&self, address: &str) -> String {
         let GivenServer { scheme, login, tail, .. } = self;
+        let has_tls =
+            ["https", "rediss", "amqps", "wss"].contains(&scheme.as_str()) || tail.contains("verify");
+        let address = match address.rsplit_once(':') {
+            // The certificate is for that name.
+            Some((_, port)) if has_tls && self.address.starts_with("localhost:") => {
+                &format!("localhost:{port}")
+            }
+            _ => address,
+        };
         let mut url = format!("{scheme}://{login}{address}{tail}");
         // The driver would otherwise follow the addresses that a replica set announces.
         if scheme == "mongodb" && !tail.contains("directConnection=true") {

@@ -223,8 +223,8 @@ impl Active {
         if self.known.len() >= MAX_KNOWN_CONNECTIONS {
             return false;
         }
-        // A client that reconnects gets through, unless there is no older connection to break.
-        if segment.opens() && !self.counts.is_empty() {
+        // A client that reconnects gets through, unless there is no older connection to break, or the fault is for all.
+        if segment.opens() && !self.counts.is_empty() && self.fault.share < 1.0 {
             self.known.insert(connection, false);
         }
         if !segment.has_payload || !segment.is_from_client() {

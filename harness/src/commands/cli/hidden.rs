@@ -136,7 +136,7 @@ pub(crate) struct DriveArgs {
     #[arg(long, help_heading = "Output")]
     pub(crate) keep: bool,
     /// Fail a test whose fault nothing could notice, or has no place
-    #[arg(long, help_heading = "Tests")]
+    #[arg(long, help_heading = "Tests", overrides_with = "strict")]
     pub(crate) strict: bool,
     /// Allow a logged error that has this text (repeatable)
     #[arg(long, value_name = "TEXT", help_heading = "Tests", value_parser = clap::builder::NonEmptyStringValueParser::new())]

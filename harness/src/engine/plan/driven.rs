@@ -200,6 +200,12 @@ impl Plan {
             );
         }
         self.check_consent(driven, entry)?;
+        let given = self.target.existing_servers().given();
+        if given.iter().filter(|it| entry.split(['@', '+', '/']).skip(1).any(|name| name == it.name)).count()
+            > 1
+        {
+            return bad("Stormglass is not between running servers; name one of them, or `@all`");
+        }
         let args = RunArgs {
             faults: Some(entry.to_owned()),
             when,

@@ -204,10 +204,12 @@ impl TestLink {
 
     /// Returns the complaints that the test has not expected, and forgets all.
     pub(crate) fn take_unexpected(&self, end: &Operation) -> Vec<String> {
-        let Operation::End { expected, .. } = end else { return Vec::new() };
+        let Operation::End { expected, failure, .. } = end else { return Vec::new() };
+        let remedy =
+            if failure.is_none() { " (to expect this error, catch exactly `StormglassError`)" } else { "" };
         let all = std::mem::take(&mut self.notes().complaints).into_iter().enumerate();
         all.filter(|(at, _)| expected.as_ref().is_some_and(|it| !it.contains(at)))
-            .map(|(_, text)| text)
+            .map(|(_, text)| text + remedy)
             .collect()
     }
 

@@ -26,6 +26,9 @@ pub(crate) struct FaultsOfTest {
     /// Why one of them has tested nothing.
     #[serde(skip)]
     pub(crate) unverified: Vec<String>,
+    /// The message of the test's own failure, which need not be repeated.
+    #[serde(skip)]
+    pub(crate) own_error: String,
     /// The lines on the failed trials of its block.
     #[serde(skip)]
     pub(crate) findings: Vec<String>,
@@ -69,15 +72,16 @@ impl Outcome {
             lines.extend([explanation.title.clone(), explanation.sentence.clone()]);
             lines.extend(explanation.log_tail.iter().map(|line| format!("    {line}")));
         } else {
-            lines.extend(failures.iter().take(MAX_FAILURES).flat_map(|failure| describe(failure)));
+            let others = failures.iter().filter(|failure| !faults.unverified.contains(&failure.sentence));
+            lines.extend(others.take(MAX_FAILURES).flat_map(|failure| describe(failure)));
         }
-        let is_untold = |text: &&String| !failures.iter().any(|failure| failure.sentence == **text);
+        let is_untold = |text: &&String| !faults.own_error.contains(*text);
         lines.extend(faults.unverified.iter().filter(is_untold).take(MAX_FAILURES).cloned());
         lines.extend(faults.findings.clone());
-        lines.extend(call_lines(&faults.calls));
         lines.extend(faults.lines());
         let report = std::path::absolute(dir.join(REPORT)).ok();
         lines.extend(report.iter().map(|path| format!("report: {}", path.display())));
+        lines.extend(call_lines(&faults.calls));
         Outcome {
             passed: of_test.passes() && faults.unverified.is_empty() && faults.findings.is_empty(),
             text: Vec::from_iter(lines.iter().map(|line| visible(line))).join("\n"),

@@ -4,6 +4,7 @@ pub mod calls;
 mod claims;
 mod connections;
 mod driven;
+mod each_call;
 pub mod jobs;
 mod locks;
 mod parts;

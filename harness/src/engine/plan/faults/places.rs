@@ -122,6 +122,7 @@ impl<'a> Places<'a> {
         };
         match place {
             _ if !has_no_other_links || !is_on_links => None,
+            Some("all") if fault == FaultClass::Partition.name() => Some(format!("{fault}@{CLIENTS}")),
             Some(name) => self.nodes_of(name).map(|_| format!("{fault}@{CLIENTS}+{name}")),
             None => Some(Entry::parse(&format!("{fault}@{CLIENTS}")).ok()?.fault),
         }

@@ -5,18 +5,10 @@ use std::collections::BTreeSet;
 use calls::Nature;
 
 use super::Session;
-use super::faults::TestFault;
+use super::faults::{Miss, TestFault};
 use crate::faults::FaultClass;
 use crate::faults::call_links::is_of_client;
 use crate::faults::kinds::network_fault::Carrier;
-
-pub(super) enum Miss {
-    /// The test could not have done better.
-    Doubt(String),
-    /// The test may be about just that, as one that proves a cache hit is.
-    Warning(String),
-    Failure(String),
-}
 
 impl TestFault {
     /// Returns whether a server can still show it after healing, as by its data.
@@ -28,7 +20,13 @@ impl TestFault {
 impl Session<'_> {
     /// Judges a fault by the traffic from its injection until the latest mark of the journal.
     pub(super) fn miss(&self, fault: &TestFault) -> Option<Miss> {
-        let state = fault.step.state();
+        let mut state = fault.step.state();
+        // A partition names its smaller side, which can be the other one, or the clients.
+        match fault.planned.among.as_ref().filter(|place| place.isolated.is_some()) {
+            _ if fault.planned.fault.class() != FaultClass::Partition => {}
+            Some(place) => state.nodes.clone_from(&place.nodes),
+            None => state.nodes.clone_from(&self.plan.nodes),
+        }
         let text = &fault.text;
         let node =
             state.nodes.first().filter(|_| state.problem.is_none() && fault.planned.after.is_none())?;
@@ -44,7 +42,9 @@ impl Session<'_> {
             )));
         }
         // A fault on connections is verified by the traffic that it has met.
-        if state.has_met_test || fault.planned.fault.acts_on_connections() || self.driven.has_workload() {
+        let is_in_proxy =
+            fault.planned.fault.acts_on_connections() || self.plan.backend.kind().capabilities().has_proxy();
+        if state.has_met_test || is_in_proxy || self.driven.has_workload() {
             return None;
         }
         self.unnoticed(fault, &state.nodes)

@@ -6,7 +6,6 @@ use machines::nodes::cluster::futures_all;
 use results::internal::{NETWORK_CALL, RecoveryWait, Sought};
 use serde_json::{Value as Json, json};
 
-use super::contact::Miss;
 use super::{Refusal, Session, refuse};
 use crate::engine::run::failure::ExecuteError;
 use crate::faults::runner::journal::Mark;
@@ -31,6 +30,15 @@ pub(super) struct TestFault {
     is_settled: bool,
     /// When an error left its block, if it was still in force then.
     pub(super) aborted_at: Option<u64>,
+}
+
+/// Why a fault may have tested nothing.
+pub(super) enum Miss {
+    /// The test could not have done better.
+    Doubt(String),
+    /// The test may be about just that, as one that proves a cache hit is.
+    Warning(String),
+    Failure(String),
 }
 
 impl TestFault {
@@ -176,10 +184,12 @@ impl Session<'_> {
         };
         let complaints = futures_all(self.settle(id).into_iter().map(heal)).await;
         self.note_healing().await;
+        complaints.into_iter().flatten().next().map_or_else(|| Ok(self.effect_of(id)), refuse)
+    }
+
+    fn effect_of(&self, id: Option<u64>) -> Json {
         let state = self.state.borrow().faults.iter().find(|it| Some(it.id) == id).map(|it| it.step.state());
-        let result =
-            state.map_or(json!({}), |state| json!({"nodes": state.nodes, "evidence": state.evidence}));
-        complaints.into_iter().flatten().next().map_or(Ok(result), refuse)
+        state.map_or(json!({}), |state| json!({"nodes": state.nodes, "evidence": state.evidence}))
     }
 
     /// Heals at once. A complaint would hide the error of the test, so it waits for the test's end: the test may have
@@ -194,7 +204,7 @@ impl Session<'_> {
         }
         futures_all(steps.iter().map(Demanded::heal)).await;
         self.note_healing().await;
-        Ok(json!({}))
+        Ok(self.effect_of(id))
     }
 
     /// Heals every fault at once. Keeps what is wrong with them, as far as the test does not know it yet.

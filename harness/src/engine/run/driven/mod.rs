@@ -88,7 +88,7 @@ pub(super) struct State {
     /// The nodes whose addresses the tests have.
     addressed: BTreeSet<String>,
     /// What is wrong with the test's faults, as far as no error has told it.
-    misses: Vec<contact::Miss>,
+    misses: Vec<faults::Miss>,
     each_call: Option<each_call::EachCall>,
     tests_begun: u64,
     next_fault: u64,

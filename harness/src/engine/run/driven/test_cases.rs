@@ -10,8 +10,8 @@ use results::text::shorten;
 use serde_json::{Value as Json, json};
 use tokio::time::{sleep, timeout};
 
-use super::contact::Miss;
 use super::excerpt::{Excerpt, secrets};
+use super::faults::Miss;
 use super::{Refusal, Session, refuse};
 use crate::engine::run::recovery::waits;
 use crate::engine::secrets::mask_urls;
@@ -125,6 +125,7 @@ impl Session<'_> {
         for text in faults.unverified.iter_mut().chain(&mut faults.findings).chain(&mut faults.warnings) {
             *text = stored(text, MAX_MESSAGE_CHARS);
         }
+        faults.own_error = reported.map(|it| it.message.clone()).unwrap_or_default();
         // A trial that hangs has no error of its own.
         let of_trials = ReportedFailure { message: faults.findings.join("\n"), ..ReportedFailure::default() };
         let reported = reported.or((!faults.findings.is_empty()).then_some(&of_trials));

@@ -1,0 +1,80 @@
+//! Tests that try each call of a block, and faults that miss their test.
+
+use serde_json::{Value as Json, json};
+
+use crate::driver::Driver;
+use crate::verdicts::dir_with_redis;
+
+/// Charges once in each trial, and repeats a command that gets no answer. Returns the outcome.
+fn charge_with_retry(driver: &mut Driver, command: &str) -> Json {
+    for _ in 0..10 {
+        driver.ask("", "DEL total");
+        driver.result(json!({"op": "block"}));
+        if driver.ask("", command).is_empty() {
+            driver.ask("", command);
+        }
+        driver.result(json!({"op": "leave"}));
+        let failure = (driver.ask("", "DECRBY total 0") != ":5").then(|| json!({"message": "charged twice"}));
+        if driver.result(json!({"op": "trial", "failure": failure}))["again"] == false {
+            break;
+        }
+    }
+    driver.result(json!({"op": "end", "expected": []}))
+}
+
+#[test]
+fn a_blind_retry_fails_at_its_lost_answer_and_a_safe_one_passes() {
+    let Some(dir) = dir_with_redis() else { return };
+    let mut driver = Driver::in_test(&dir, "redis");
+    let outcome = charge_with_retry(&mut driver, "INCRBY total 5");
+    let expected = "\
+the test failed at 1 of 2 points:
+  after:call(INCRBY)#1: charged twice
+    repeat it with STORMGLASS_CALL='after:call(INCRBY)#1'
+calls:
+    test -> n1: DEL
+    test -> n1: INCRBY
+  ! network:reset, before the caller got that answer
+    test -> n1: INCRBY
+";
+    let lines =
+        outcome["text"].as_str().unwrap().split_inclusive('\n').filter(|line| !line.starts_with("report: "));
+    assert!(String::from_iter(lines).starts_with(expected), "{outcome:#}");
+    assert_eq!(outcome["passed"], false);
+    driver.result(json!({"op": "begin", "name": "safe"}));
+    assert_eq!(charge_with_retry(&mut driver, "SET total 5")["passed"], true);
+}
+
+#[test]
+fn a_complaint_fails_the_test_unless_it_is_expected() {
+    let Some(dir) = dir_with_redis() else { return };
+    let mut driver = Driver::in_test(&dir, "redis");
+    for (expected, passes) in [(json!([]), false), (json!([0]), true), (Json::Null, true)] {
+        driver.result(json!({"op": "block"}));
+        driver.ask("", "PING");
+        driver.assert_refuses(json!({"op": "leave"}), "made no call");
+        let outcome = driver.result(json!({"op": "end", "expected": expected}));
+        assert_eq!([&outcome["passed"], &outcome["excusable"]], [passes; 2], "{outcome:#}");
+        driver.result(json!({"op": "begin", "name": "next"}));
+    }
+}
+
+#[test]
+fn a_fault_that_nothing_could_notice_is_a_warning() {
+    let Some(dir) = dir_with_redis() else { return };
+    dir.file("two.toml", "role.cache.target = 'redis'\nrole.db.target = 'redis'\n");
+    let mut driver = Driver::in_test(&dir, "two.toml");
+    for (fault, passes, warnings) in [
+        ("kill@cache", true, 1),
+        ("partition@cache", true, 1),
+        ("network:lag=1ms@db", true, 0),
+        ("network:loss=100%@db", false, 0),
+    ] {
+        driver.inject(fault);
+        driver.ask("db", "GET a");
+        let outcome = driver.result(json!({"op": "end"}));
+        assert_eq!(outcome["passed"], passes, "{outcome:#}");
+        assert_eq!(outcome["warnings"].as_array().unwrap().len(), warnings, "{outcome:#}");
+        driver.result(json!({"op": "begin", "name": "next"}));
+    }
+}
