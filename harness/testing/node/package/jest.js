@@ -80,12 +80,15 @@ function useStormglass(target, options = {}) {
   }
   /** @type {unknown[]} */
   let errors = [];
+  let isKnownBug = false;
   beforeEach(async () => {
     errors = circus().currentlyRunningTest.errors;
+    isKnownBug = circus().currentlyRunningTest.failing;
     await deployments.begin({ name: expect.getState().currentTestName, file });
   }, UNLIMITED_MS);
   declareLast(afterEach, async () => {
-    if (deployments.running) await deployments.end(deployments.running, failureOf(errors));
+    const hasFailedAsExpected = isKnownBug && errors.length === 0;
+    if (deployments.running) await deployments.end(deployments.running, failureOf(errors), { hasFailedAsExpected });
   });
   return createStorm(() => deployments.current());
 }

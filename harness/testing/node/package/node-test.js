@@ -1,7 +1,7 @@
 // Stormglass for the test runner of Node.js.
 "use strict";
 
-const { AsyncResource } = require("node:async_hooks");
+const { AsyncResource, executionAsyncResource } = require("node:async_hooks");
 const { after, before, beforeEach } = require("node:test");
 const { promisify } = require("node:util");
 const { Deployments } = require("./lib/deployment.js");
@@ -98,6 +98,25 @@ function deferSkip(t) {
 }
 
 /**
+ * No public call takes back a `todo`. But `t.todo` calls a method of the runner's own class, which its hooks extend.
+ * @param {Context} t
+ * @param {object} hook
+ */
+function withdrawTodo(t, hook) {
+  const methods = Object.getPrototypeOf(Object.getPrototypeOf(hook) ?? {});
+  if (!methods || !Object.hasOwn(methods, "todo")) return;
+  const { todo } = methods;
+  methods.todo = function () {
+    this.isTodo = false;
+  };
+  try {
+    t.todo();
+  } finally {
+    methods.todo = todo;
+  }
+}
+
+/**
  * @param {InstanceType<typeof Deployments>} deployments
  * @param {Context} t
  */
@@ -111,11 +130,13 @@ async function begin(deployments, t) {
   const applySkip = deferSkip(t);
   // The test can time out during the start, so the hook must exist before that ends.
   afterOtherHooks(t, async (hookError) => {
+    const hook = executionAsyncResource();
+    const withdrawExcuse = () => withdrawTodo(t, hook);
     const test = await beginning.catch(() => undefined);
     const error = t.error ?? subtestError ?? hookError;
     const failure = error ? failureOf(t, error, deployments.site.origin) : undefined;
     if (skipReasons.has(t) && !failure) await test?.discardFaults();
-    if (test) await deployments.end(test, failure);
+    if (test) await deployments.end(test, failure, { warn: (text) => t.diagnostic(text), withdrawExcuse });
     if (!failure) applySkip();
   });
   const test = await beginning;

@@ -65,15 +65,16 @@ function fullName(task) {
 /**
  * @param {Deployments} deployments
  * @param {import("./lib/deployment.js").Span} span
- * @param {{pending: boolean}} result
+ * @param {{fails?: boolean, result: {pending: boolean}}} task
  */
-async function endSkipped(deployments, span, result) {
+async function endSkipped(deployments, span, task) {
   await span.discardFaults();
   try {
     await deployments.end(span);
   } catch (error) {
     // Vitest drops the errors of a test that has this mark.
-    result.pending = false;
+    task.result.pending = false;
+    task.fails = false;
     throw error;
   }
 }
@@ -90,13 +91,13 @@ function begin(deployments, { task, onTestFinished }) {
   onTestFinished(async () => {
     const span = await beginning.catch(() => undefined);
     if (!span) return;
-    if (task.result?.pending) return endSkipped(deployments, span, task.result);
+    if (task.result?.pending) return endSkipped(deployments, span, task);
     const error = task.result?.errors?.[earlierErrors];
     const show = (/** @type {string} */ text) => {
       error.message ??= "";
       annotate(error, text);
     };
-    await deployments.end(span, error && { error, show });
+    await deployments.end(span, error && { error, show }, { withdrawExcuse: () => void (task.fails = false) });
   }, UNLIMITED_MS);
   return beginning;
 }

@@ -1,7 +1,8 @@
 // The start, the tests and the stop of a system, independent of the runner.
 "use strict";
 
-const { CallSite, describeFailure } = require("./failure.js");
+const { acceptMessageCheck } = require("./catching.js");
+const { CallSite, describeFailure, expectedErrors } = require("./failure.js");
 const { Link } = require("./link.js");
 const { commandLine, validate } = require("./options.js");
 const { SuiteLink } = require("./suite/worker.js");
@@ -17,10 +18,15 @@ const SUITE_TARGET = Symbol("suite");
 class Span {
   hasEnded = false;
   isTest = false;
+  name = "";
   /** In node:test, a skip throws nothing, so the block of a fault must ask. */
   isSkipped = () => false;
   /** @type {Map<number, any>} The faults whose blocks an error has left, each with that error. */
   aborted = new Map();
+  /** @type {Map<number, Error>} The errors that say that a fault did not happen, by the number of the complaint. */
+  #complaints = new Map();
+  /** @type {number[]} */
+  #discarded = [];
 
   /**
    * @param {Link | SuiteLink} link
@@ -42,15 +48,27 @@ class Span {
   async call(site, op, fields) {
     const answer = this.hasEnded ? {} : await this.link.ask(op, fields);
     if (this.hasEnded) throw site.error("the test has ended before this call; it has timed out, or lacks an `await`");
-    if (answer.error !== undefined) throw site.error(answer.error);
-    return answer.result;
+    if (answer.error === undefined) return answer.result;
+    const error = site.error(answer.error);
+    if (typeof answer.complaint === "number") {
+      this.#complaints.set(answer.complaint, error);
+      if (!site.hasBlock) acceptMessageCheck(error);
+    }
+    throw error;
+  }
+
+  expectedComplaints() {
+    const caught = [...this.#complaints].filter(([, error]) => expectedErrors.has(error));
+    return [...this.#discarded, ...caught.map(([number]) => number)];
   }
 
   /** A fault that has met no traffic must not fail a skipped test. The second call takes that complaint. */
   async discardFaults() {
     if (this.hasEnded) return;
     await within(END_MS, this.link.ask("heal", { aborted: true }), () => ({}));
-    await within(END_MS, this.link.ask("heal"), () => ({}));
+    /** @type {import("./link.js").Answer} */
+    const { complaint } = await within(END_MS, this.link.ask("heal"), () => ({}));
+    this.#discarded = [...this.#complaints.keys()].concat(complaint ?? []);
   }
 
   /** @param {any} error */
@@ -67,13 +85,13 @@ class Span {
   /**
    * @param {"end" | "stop"} op
    * @param {object} [fields]
-   * @returns {Promise<{passed: boolean, text: string}>}
+   * @returns {Promise<{passed: boolean, text: string, excusable?: boolean, warnings?: string[]}>}
    */
   async conclude(op, fields) {
     this.hasEnded = true;
     const silence = () => ({ error: `stormglass did not answer \`${op}\` within ${END_MS / 1000} s` });
     const answer = await within(END_MS, this.link.ask(op, fields), silence);
-    return answer.result ?? { passed: false, text: answer.error };
+    return answer.result ?? { passed: false, excusable: false, text: answer.error };
   }
 }
 
@@ -153,6 +171,7 @@ class Deployments {
     }
     this.running = new Span(system.link, system.nodes, file);
     this.running.isTest = true;
+    this.running.name = name;
     return this.running;
   }
 
@@ -160,15 +179,22 @@ class Deployments {
    * Throws if Stormglass fails a test that the runner may pass.
    * @param {Span} test
    * @param {import("./failure.js").Failure} [failure]
+   * @param {object} [runner]
+   * @param {(text: string) => void} [runner.warn]
+   * @param {() => void} [runner.withdrawExcuse] Keeps the mark of a known bug from hiding this failure.
+   * @param {boolean} [runner.hasFailedAsExpected] The runner has accepted the test's error, and discarded it.
    */
-  async end(test, failure) {
+  async end(test, failure, { warn = console.warn, withdrawExcuse, hasFailedAsExpected } = {}) {
     if (test.hasEnded) return;
     const stop = !this.options.shared;
     const described = failure && { ...describeFailure(failure, test.file), during: test.faultsAbortedBy(failure.error) };
-    const outcome = await test.conclude("end", { failure: described, stop });
+    const outcome = await test.conclude("end", { failure: described, stop, expected: test.expectedComplaints() });
     if (stop) await test.link.close();
     this.running = undefined;
     this.#isBusy = false;
+    for (const text of outcome.warnings ?? []) warn(`Stormglass warning in "${test.name}": ${text}`);
+    if (!outcome.passed && outcome.excusable === false) withdrawExcuse?.();
+    if (hasFailedAsExpected && outcome.excusable) return;
     const mayPass = !failure || failure.mayBeIgnored;
     if (mayPass && !outcome.passed) throw this.site.error(outcome.text);
     failure?.show(outcome.text);

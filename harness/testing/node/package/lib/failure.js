@@ -9,7 +9,24 @@ const { inspect, stripVTControlCharacters } = require("node:util");
 const MAX_MESSAGE = 8000;
 const LIBRARY = dirname(__dirname) + sep;
 
-class StormglassError extends Error {}
+/** @type {WeakSet<object>} The errors that a test has expected explicitly. */
+const expectedErrors = new WeakSet();
+
+class StormglassError extends Error {
+  expect() {
+    expectedErrors.add(this);
+  }
+
+  /**
+   * `toThrow(StormglassError)` and `assert.rejects` also come here.
+   * @param {any} value
+   */
+  static [Symbol.hasInstance](value) {
+    const isInstance = Function.prototype[Symbol.hasInstance].call(this, value);
+    if (isInstance) expectedErrors.add(value);
+    return isInstance;
+  }
+}
 StormglassError.prototype.name = "StormglassError";
 
 /** @param {any} error */
@@ -21,6 +38,11 @@ function framesOf(error) {
 /** Remembers the user's line, which the stack no longer has when an answer arrives. */
 class CallSite {
   origin = new Error();
+
+  /** `hasBlock` says that the call can also fail with an error of the application. */
+  constructor({ hasBlock = false } = {}) {
+    this.hasBlock = hasBlock;
+  }
 
   /** @param {string} message */
   error(message) {
@@ -52,7 +74,7 @@ function lineIn(errors, file) {
  */
 
 /**
- * @param {Failure} failure
+ * @param {Pick<Failure, "error" | "origin">} failure
  * @param {string} file
  */
 function describeFailure({ error, origin }, file) {
@@ -85,4 +107,4 @@ function annotate(error, text) {
   return hasMessage && Reflect.defineProperty(error, "stack", { value: stack, writable: true, configurable: true });
 }
 
-module.exports = { CallSite, StormglassError, annotate, describeFailure, section };
+module.exports = { CallSite, StormglassError, annotate, describeFailure, expectedErrors, section };

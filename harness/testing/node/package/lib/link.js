@@ -15,7 +15,7 @@ const MAX_STDERR_BYTES = 8192;
 const EXIT_MS = 60_000;
 const POLL_MS = 5;
 
-/** @typedef {{id?: number | null, result?: any, error?: string}} Answer */
+/** @typedef {{id?: number | null, result?: any, error?: string, complaint?: number}} Answer */
 
 /** A pipe could fill while a test blocks the event loop. A file without a name leaves nothing after SIGKILL. */
 function openUnnamedFile() {

@@ -20,6 +20,8 @@ const OPTIONS = {
   options: ["a plain object", (value) => isA(value, "Object")],
   out: ["a path", isPath],
   keep: ["true or false", (value) => typeof value === "boolean"],
+  strict: ["true or false", (value) => typeof value === "boolean"],
+  logIgnore: ["an array", Array.isArray],
   args: ["an array", Array.isArray],
   shared: ["true or false", (value) => typeof value === "boolean"],
 };
@@ -106,6 +108,8 @@ function commandLine(target, given, testFile) {
   for (const [name, value] of Object.entries(given.options ?? {})) words.push(`--opt=${name}=${value}`);
   if (given.out) words.push(`--out=${textOf(given.out)}`);
   if (given.keep) words.push("--keep");
+  if (given.strict) words.push("--strict");
+  for (const text of given.logIgnore ?? []) words.push(`--log-ignore=${text}`);
   return words.concat(given.args ?? []);
 }
 

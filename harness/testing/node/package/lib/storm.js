@@ -1,6 +1,7 @@
 // The calls of a test. They are documented in types.d.ts.
 "use strict";
 
+const { eachCall } = require("./each-call.js");
 const { CallSite } = require("./failure.js");
 const { retry } = require("./waiting.js");
 
@@ -32,39 +33,36 @@ function createStorm(current, whenStarted = current) {
     address: async (name) => (await call("address", { name })).address,
     url: async (name) => (await call("address", { name })).url,
 
+    eachCall: async (trial) => eachCall(current(), trial),
+
     async inject(text, options) {
       const span = current();
       const site = new CallSite();
       if (!span.isTest) throw site.error(OUTSIDE_TEST);
-      const { fault, nodes, evidence } = await span.call(site, "inject", injection(site, text, options));
-      const heal = async () => {
-        await span.call(new CallSite(), "heal", { fault });
-      };
-      return { nodes, evidence, heal };
+      const injected = await span.call(site, "inject", injection(site, text, options));
+      return track(span, injected).handle;
     },
 
     /** @type {(text: string, ...rest: any[]) => Promise<any>} */
     async fault(text, ...rest) {
       const span = current();
-      const site = new CallSite();
+      const site = new CallSite({ hasBlock: true });
       const block = rest.pop();
       if (typeof block !== "function") {
         throw site.error("`fault` needs a function as its last argument; use `inject` for a fault without a block");
       }
-      const { fault, nodes, evidence } = await span.call(site, "inject", injection(site, text, rest[0]));
-      const heal = async () => {
-        await span.call(site, "heal", { fault });
-      };
+      const injected = await span.call(site, "inject", injection(site, text, rest[0]));
+      const { handle, heal } = track(span, injected);
       let value;
       try {
-        value = await block({ nodes, evidence, heal });
+        value = await block(handle);
       } catch (error) {
-        span.aborted.set(fault, error);
+        span.aborted.set(injected.fault, error);
         // The test's own error matters more. The end of the test reports a process that has died.
-        await span.call(site, "heal", { fault, aborted: true }).catch(() => {});
+        await heal(site, { aborted: true }).catch(() => {});
         throw error;
       }
-      await span.call(site, "heal", { fault, aborted: span.isSkipped() });
+      await heal(site, { aborted: span.isSkipped() });
       return value;
     },
 
@@ -86,6 +84,21 @@ function createStorm(current, whenStarted = current) {
       return retry(check, { timeout, site: new CallSite(), isAbandoned: () => span.hasEnded });
     },
   };
+}
+
+/**
+ * Returns the handle of a fault, and the call that heals it and gives the handle its evidence.
+ * @param {Span} span
+ * @param {{fault: number, nodes: string[], evidence: any}} injected
+ */
+function track(span, { fault, nodes, evidence }) {
+  /** @type {(site: InstanceType<typeof CallSite>, fields?: object) => Promise<void>} */
+  const heal = async (site, fields) => {
+    const healed = await span.call(site, "heal", { fault, ...fields });
+    if (healed.evidence) Object.assign(handle, { nodes: healed.nodes, evidence: healed.evidence });
+  };
+  const handle = { nodes, evidence, heal: () => heal(new CallSite()) };
+  return { handle, heal };
 }
 
 /**

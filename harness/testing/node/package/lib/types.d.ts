@@ -19,6 +19,10 @@ export interface Options {
   out?: string | URL;
   /** Keeps a run that has passed. */
   keep?: boolean;
+  /** Warnings about faults fail the test. */
+  strict?: boolean;
+  /** Parts of the errors that a server may log, if it survives them. */
+  logIgnore?: readonly string[];
   /** More flags of `stormglass drive`. */
   args?: readonly string[];
 }
@@ -48,9 +52,9 @@ export interface FaultOptions {
 }
 
 export interface Fault {
-  /** Empty for a fault that is verified at healing. */
+  /** For a fault that is verified at healing, it is empty until then. */
   nodes: string[];
-  /** Null for a fault that is verified at healing. */
+  /** For a fault that is verified at healing, it is null until then. */
   evidence: unknown;
   /** A fault with a length first lasts that long. Healing twice does nothing. */
   heal(): Promise<void>;
@@ -64,6 +68,9 @@ export interface Verdict {
   report: string | null;
 }
 
+/** Marks the calls to lose. If the fault makes `action` throw, the result is `undefined`. */
+export type Block = <T>(action: () => T | PromiseLike<T>) => Promise<T | undefined>;
+
 export interface Storm {
   readonly nodes: string[];
   /** `name` is a role, a node or `primary`, with `:PORT` for another port than its usual one. */
@@ -71,6 +78,8 @@ export interface Storm {
   /** `127.0.0.1:PORT`. It stays the same when the server restarts. */
   address(name?: string): Promise<string>;
   url(name?: string): Promise<string>;
+  /** Runs `trial` without a fault, and then with each request and each answer of its block lost. */
+  eachCall(trial: (block: Block) => unknown): Promise<void>;
   /** Injects a fault such as `pause@db`, runs the block, and heals the fault. */
   fault<T>(fault: string, block: (fault: Fault) => T | Promise<T>): Promise<T>;
   fault<T>(fault: string, options: FaultOptions, block: (fault: Fault) => T | Promise<T>): Promise<T>;
@@ -87,4 +96,7 @@ export interface Storm {
 }
 
 /** A call has failed, or Stormglass has found a failure. */
-export class StormglassError extends Error {}
+export class StormglassError extends Error {
+  /** Keeps a fault that did not happen from failing the test, as `instanceof StormglassError` does. */
+  expect(): void;
+}
