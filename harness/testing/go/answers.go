@@ -35,6 +35,7 @@ type Verdict struct {
 }
 
 type outcome struct {
-	Passed bool
-	Text   string
+	Passed   bool
+	Warnings []string
+	Text     string
 }

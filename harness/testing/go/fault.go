@@ -4,7 +4,7 @@ import "sync/atomic"
 
 // A Fault has been injected. It lasts until it is healed, its length has passed, or the test ends.
 type Fault struct {
-	// Nodes and Evidence are empty for a fault on connections or with [When], which is verified at healing.
+	// For a fault on connections or with [When], Nodes and Evidence are empty until [Fault.Heal] has verified it.
 	Nodes    []string
 	Evidence map[string]any
 
@@ -79,7 +79,17 @@ func (f *Fault) Heal() {
 	f.abortAfterFailure(nil)
 	if f.needsHealing() {
 		defer f.isHealed.Store(true)
-		f.storm.call(request{"op": "heal", "fault": f.id}, nil)
+		var healed struct {
+			Nodes    []string
+			Evidence map[string]any
+		}
+		f.storm.call(request{"op": "heal", "fault": f.id}, &healed)
+		f.storm.mutex.Lock()
+		defer f.storm.mutex.Unlock()
+		if f.Evidence == nil {
+			f.Nodes = healed.Nodes
+			f.Evidence = healed.Evidence
+		}
 	}
 }
 

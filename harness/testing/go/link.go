@@ -29,9 +29,10 @@ const (
 type request map[string]any
 
 type answer struct {
-	ID     int
-	Result json.RawMessage
-	Error  *string
+	ID        int
+	Result    json.RawMessage
+	Error     *string
+	Complaint *int
 }
 
 // A link is one process of `stormglass drive`; see docs/reference/test-protocol.md.
@@ -45,6 +46,7 @@ type link struct {
 	mutex      sync.Mutex
 	lastID     int
 	unanswered map[int]chan answer
+	complaints []int
 }
 
 func openLink(args []string) (*link, error) {
@@ -104,10 +106,22 @@ func (l *link) deliver(line []byte) {
 	}
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
+	if received.Complaint != nil {
+		l.complaints = append(l.complaints, *received.Complaint)
+	}
 	if caller, ok := l.unanswered[received.ID]; ok {
 		delete(l.unanswered, received.ID)
 		caller <- received
 	}
+}
+
+// takeComplaints returns the numbers of the answers since its last call that say that a fault did not happen.
+func (l *link) takeComplaints() []int {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	taken := l.complaints
+	l.complaints = nil
+	return taken
 }
 
 func tail(file *os.File) string {

@@ -23,6 +23,18 @@ func Out(dir string) Option { return Args("--out=" + dir) }
 // Keep stores the run even if nothing fails.
 func Keep() Option { return Args("--keep") }
 
+// Strict makes warnings about faults fail the test.
+func Strict() Option { return Args("--strict") }
+
+// LogIgnore allows the errors that contain one of these texts, if the server only logs them and survives.
+func LogIgnore(texts ...string) Option {
+	var args []string
+	for _, text := range texts {
+		args = append(args, "--log-ignore="+text)
+	}
+	return Args(args...)
+}
+
 // Args adds other arguments of `stormglass run`.
 func Args(args ...string) Option { return Option{args} }
 

@@ -48,11 +48,15 @@ func (r *recorder) Fatalf(format string, args ...any) {
 }
 
 func (r *recorder) noteMessage(message string) {
+	r.note(failure{location: readStack().testLine(), Message: strings.TrimSpace(message)})
+}
+
+func (r *recorder) note(found failure) {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
 	if r.first.Message == "" {
-		r.first.Message = strings.TrimSpace(message)
-		r.first.location = readStack().testLine()
+		r.first.Message = found.Message
+		r.first.location = found.location
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestCorrectTestsPassWithoutDataRaces(t *testing.T) {
 	output := newRunner(t, "TestPass.*", "-race", "-parallel=4").expectExit(0)
-	expectText(t, output, "--- PASS: TestPassVerdict", "--- SKIP: TestPassSkip")
+	expectText(t, output, "--- PASS: TestPassVerdict", "--- SKIP: TestPassSkip", "warning in TestPassWarning")
 }
 
 func TestTheReportLeadsWithTheTestAndItsLine(t *testing.T) {
@@ -45,6 +45,11 @@ func TestAFailureSaysWhy(t *testing.T) {
 		"TestRecoveredPanic": "healed",
 		"TestNilPanic":       "panic: ",
 		"TestDeferredHeal":   "panic: no price",
+		"TestHalfDone":       "STORMGLASS_CALL='after:",
+		"TestOwnError":       "no price",
+		"TestNoBlock":        "tried nothing",
+		"TestHang":           "the trial did not end",
+		"TestStrict":         "pause",
 		"TestNoTraffic":      "affected no connection",
 		"TestUnknownFlag":    "--colour-me",
 		"TestNoProgram":      "set STORMGLASS to its path",

@@ -40,6 +40,7 @@ type Storm struct {
 func begin(t testing.TB, deployment *Deployment, after lifetime) *Storm {
 	t.Helper()
 	must(t, deployment.link.call(request{"op": "begin", "name": t.Name()}, callLimit, nil))
+	deployment.link.takeComplaints()
 	recorder := &recorder{TB: t}
 	storm := &Storm{Nodes: deployment.Nodes, T: recorder, recorder: recorder, deployment: deployment}
 	storm.announceTimeout(t)
@@ -75,12 +76,20 @@ func (s *Storm) announceTimeout(t testing.TB) {
 func (s *Storm) end(t testing.TB, after lifetime) {
 	t.Helper()
 	failure := s.recorder.failure()
+	// A call that fails is fatal, so only a skipped test can expect a complaint.
+	expected := []int{}
 	if failure == nil && t.Skipped() {
 		s.discardFaults()
+		expected = append(expected, s.deployment.link.takeComplaints()...)
 	}
 	s.hasEnded.Store(true)
 	var result outcome
-	err := s.deployment.link.call(request{"op": "end", "failure": failure, "stop": after == stopAtEnd}, endLimit, &result)
+	fields := request{"op": "end", "failure": failure, "stop": after == stopAtEnd, "expected": expected}
+	err := s.deployment.link.call(fields, endLimit, &result)
+	for _, text := range result.Warnings {
+		// Only -v shows the log of a test that has passed.
+		fmt.Printf("%s warning in %s: %s\n", heading, t.Name(), text)
+	}
 	switch {
 	case err != nil:
 		t.Errorf("%s\n%v", heading, err)

@@ -36,6 +36,17 @@ pub struct Sentinel {
     pub password: Option<String>,
 }
 
+/// What a healed fault has hit.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Effect {
+    /// The affected nodes.
+    pub nodes: Vec<String>,
+    /// The proof of the effect. For a fault at a call, it has `network_call.name`.
+    pub evidence: serde_json::Value,
+}
+
 /// The result of the background workload.
 #[derive(Clone, Debug, Deserialize)]
 #[non_exhaustive]

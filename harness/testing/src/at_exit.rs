@@ -13,6 +13,7 @@ use crate::link::lock;
 const TESTS_FAILED: c_int = 101;
 
 static STARTED: Mutex<Vec<Weak<Deployment>>> = Mutex::new(Vec::new());
+static HIDDEN_FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 // SAFETY: These are the signatures in the C library, and both functions accept any argument of these types.
 unsafe extern "C" {
@@ -30,6 +31,11 @@ pub(crate) fn stop_at_exit(deployment: &Arc<Deployment>) {
     started.push(Arc::downgrade(deployment));
 }
 
+/// Fails the process for a test that the test harness may count as passed.
+pub(crate) fn fail_at_exit(text: String) {
+    lock(&HIDDEN_FAILURES).push(text);
+}
+
 extern "C" fn stop_all() {
     let mut has_failed = false;
     for deployment in lock(&STARTED).iter().filter_map(Weak::upgrade) {
@@ -39,6 +45,10 @@ extern "C" fn stop_all() {
             has_failed = true;
             let _ = writeln!(io::stderr(), "{HEADING}: the shared deployment has failed\n{}", judgement.text);
         }
+    }
+    for text in lock(&HIDDEN_FAILURES).iter() {
+        has_failed = true;
+        let _ = writeln!(io::stderr(), "{HEADING}: {text}");
     }
     if has_failed {
         // A handler must not call `exit` again.

@@ -27,10 +27,13 @@ struct Started {
     nodes: Vec<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 pub(crate) struct Judgement {
     pub(crate) passed: bool,
     pub(crate) text: String,
+    pub(crate) excusable: bool,
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Deployment {
@@ -49,7 +52,11 @@ impl Deployment {
     /// Sends `end` or `stop`. It never panics, because it runs during clean-up.
     pub(crate) fn judge(&self, request: Json) -> Judgement {
         let answer = self.link.call(request, END_LIMIT);
-        answer.unwrap_or_else(|error| Judgement { passed: false, text: error.to_string() })
+        answer.unwrap_or_else(|error| Judgement {
+            passed: false,
+            text: error.to_string(),
+            ..Judgement::default()
+        })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Why a run has no verdict.
+//! Why a run has no verdict, or why a fault did not happen.
 
 use std::fmt::{self, Display};
 use std::io;
@@ -28,4 +28,13 @@ impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Display::fmt(self, f)
     }
+}
+
+/// Says that a fault did not happen.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+#[non_exhaustive]
+pub struct Complaint {
+    /// The reason, with the remedy.
+    pub reason: String,
 }

@@ -56,7 +56,7 @@ impl Failure {
 }
 
 /// The compiler's paths begin at the workspace, but a test runs in the directory of its package.
-fn find_source(file: &str) -> String {
+pub(crate) fn find_source(file: &str) -> String {
     let here = std::env::current_dir().unwrap_or_default();
     let found = here.ancestors().map(|dir| dir.join(file)).find(|path| path.is_file());
     found.as_deref().unwrap_or(Path::new(file)).to_string_lossy().into_owned()
@@ -79,9 +79,19 @@ pub(crate) fn watch_panics() {
 
 /// Returns the panic that is unwinding this thread.
 pub(crate) fn current_panic() -> Option<Arc<Failure>> {
-    if !thread::panicking() {
-        return None;
-    }
+    thread::panicking().then(last_panic).flatten()
+}
+
+/// Fails this thread with the failure of another one.
+pub(crate) fn resume(failure: Arc<Failure>) -> ! {
+    let message = failure.message.clone();
+    eprintln!("\n{message}");
+    LAST_PANIC.set(Some(failure));
+    panic::resume_unwind(Box::new(message))
+}
+
+/// Returns the panic that this thread is in, or has just caught.
+pub(crate) fn last_panic() -> Option<Arc<Failure>> {
     // `resume_unwind` calls no hook, and the user may have replaced the hook.
     let unknown = || Failure::new("panic; see the output of the test", None);
     LAST_PANIC.try_with(|last| Arc::clone(last.borrow_mut().get_or_insert_with(unknown))).ok()

@@ -6,6 +6,8 @@ use std::panic::Location;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
+use crate::answers::Effect;
+use crate::error::Complaint;
 use crate::running_test::RunningTest;
 
 /// A fault that lasts until it is healed, its length has passed, or the test ends. Dropping it does nothing.
@@ -14,7 +16,7 @@ use crate::running_test::RunningTest;
 pub struct Fault<'a> {
     /// The affected nodes. Empty for a fault on connections or at a point, which is verified at healing.
     pub nodes: Vec<String>,
-    /// The proof of the effect, or null if it is verified at healing.
+    /// The proof of the effect, or null if it is verified at healing; see [`Fault::try_heal`].
     pub evidence: Json,
     id: u64,
     test: &'a RunningTest,
@@ -31,6 +33,16 @@ impl<'a> Fault<'a> {
     #[track_caller]
     pub(crate) fn inject(test: &'a RunningTest, text: &str, when: Option<&str>) -> Self {
         let injected: Injected = test.call(json!({"op": "inject", "fault": text, "when": when}));
+        Self::new(test, injected)
+    }
+
+    #[track_caller]
+    pub(crate) fn try_inject(test: &'a RunningTest, text: &str) -> Result<Self, Complaint> {
+        let injected = test.try_call(json!({"op": "inject", "fault": text}))?;
+        Ok(Self::new(test, injected))
+    }
+
+    fn new(test: &'a RunningTest, injected: Injected) -> Self {
         Fault { nodes: injected.nodes, evidence: injected.evidence, id: injected.fault, test }
     }
 
@@ -46,6 +58,15 @@ impl<'a> Fault<'a> {
     #[track_caller]
     pub fn heal(&self) {
         self.test.call::<Json>(json!({"op": "heal", "fault": self.id}));
+    }
+
+    /// Like [`Fault::heal`], and returns what the fault has hit.
+    ///
+    /// # Errors
+    /// Fails if the fault has had no effect, or cannot be healed. The test then decides about that.
+    #[track_caller]
+    pub fn try_heal(&self) -> Result<Effect, Complaint> {
+        self.test.try_call(json!({"op": "heal", "fault": self.id}))
     }
 }
 

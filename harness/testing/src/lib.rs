@@ -9,6 +9,7 @@
 //! assert!(is_healthy(&storm.address()));
 //! ```
 //!
+//! [`Storm::each_call`] loses each request and each answer of a block in turn.
 //! [`Options`] changes the deployment, and [`Shared`] gives one deployment to several tests.
 //! [`should_skip`] lets a test return early on macOS and Windows.
 //! [`Run`] leaves the clients and the faults to Stormglass, and returns an [`Outcome`].
@@ -25,6 +26,7 @@
 mod answers;
 mod at_exit;
 mod deployment;
+mod each_call;
 mod error;
 mod failure;
 mod fault;
@@ -35,11 +37,13 @@ mod platform;
 mod run;
 mod running_test;
 mod shared;
+mod should_panic;
 mod storm;
 
-pub use answers::{Endpoint, Sentinel, WorkloadVerdict};
+pub use answers::{Effect, Endpoint, Sentinel, WorkloadVerdict};
 pub use checkers::{self, Evidence, History, Verdict};
-pub use error::Error;
+pub use each_call::Trial;
+pub use error::{Complaint, Error};
 pub use fault::{Fault, FaultGuard};
 pub use options::Options;
 pub use outcome::Outcome;

@@ -29,8 +29,8 @@ const MAX_STDERR_BYTES: usize = 8000;
 pub(crate) enum CallError {
     #[error(transparent)]
     Program(#[from] Error),
-    #[error("{0}")]
-    Refused(String),
+    #[error("{reason}")]
+    Refused { reason: String, complaint: Option<u64> },
     #[error("the deployment has stopped ({status})\n{stderr}")]
     Exited { status: String, stderr: String },
     #[error("no answer within {0:?}")]
@@ -45,6 +45,7 @@ struct Answer {
     #[serde(default)]
     result: Json,
     error: Option<String>,
+    complaint: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -91,7 +92,9 @@ impl Link {
         let (caller, answered) = mpsc::channel();
         self.send(request, caller)?;
         match answered.recv_timeout(limit) {
-            Ok(Answer { error: Some(reason), .. }) => Err(CallError::Refused(reason)),
+            Ok(Answer { error: Some(reason), complaint, .. }) => {
+                Err(CallError::Refused { reason, complaint })
+            }
             Ok(answer) => {
                 T::deserialize(answer.result).map_err(|error| Error::Format(error.to_string()).into())
             }

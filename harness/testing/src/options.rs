@@ -67,6 +67,16 @@ impl Options {
         self.args(["--keep"])
     }
 
+    /// Makes warnings about faults fail the test.
+    pub fn strict(self) -> Self {
+        self.args(["--strict"])
+    }
+
+    /// Allows the errors that contain this text, if the server only logs them and survives. It can be repeated.
+    pub fn log_ignore(self, text: &str) -> Self {
+        self.args([format!("--log-ignore={text}")])
+    }
+
     /// Adds other arguments of `stormglass run`.
     pub fn args(mut self, args: impl IntoIterator<Item = impl Into<OsString>>) -> Self {
         self.args.extend(args.into_iter().map(Into::into));

@@ -1,5 +1,6 @@
 //! Begins a test, and merges its own result with that of Stormglass when it ends.
 
+use std::io::{self, Write};
 use std::panic::{self, Location};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
@@ -7,9 +8,12 @@ use std::thread;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 
+use crate::at_exit::fail_at_exit;
 use crate::deployment::{Deployment, HEADING, Turn, or_fail};
+use crate::error::Complaint;
 use crate::failure::{Failure, current_panic, watch_panics};
-use crate::link::{ABORT_LIMIT, CALL_LIMIT, lock};
+use crate::link::{ABORT_LIMIT, CALL_LIMIT, CallError, lock};
+use crate::should_panic::would_hide;
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Afterwards {
@@ -21,7 +25,10 @@ pub(crate) enum Afterwards {
 pub(crate) struct RunningTest {
     turn: Turn,
     afterwards: Afterwards,
-    file: &'static str,
+    name: String,
+    start: &'static Location<'static>,
+    /// The complaints that the test has received as a `Result`.
+    expected: Mutex<Vec<u64>>,
     /// The first failure that is not a panic.
     error: OnceLock<Arc<Failure>>,
     /// Each fault with the failure that has dropped its guard. The test may have caught that panic.
@@ -43,19 +50,33 @@ impl RunningTest {
         RunningTest {
             turn,
             afterwards,
-            file: caller.file(),
+            name,
+            start: caller,
+            expected: Mutex::default(),
             error: OnceLock::new(),
             aborted: Mutex::default(),
         }
     }
 
-    pub(crate) fn deployment(&self) -> &Deployment {
+    pub(crate) fn deployment(&self) -> &Arc<Deployment> {
         &self.turn.0
     }
 
     #[track_caller]
     pub(crate) fn call<T: DeserializeOwned>(&self, request: Json) -> T {
         or_fail(self.deployment().link.call(request, CALL_LIMIT))
+    }
+
+    /// Like `call`, but a fault that did not happen is an error that the test expects.
+    #[track_caller]
+    pub(crate) fn try_call<T: DeserializeOwned>(&self, request: Json) -> Result<T, Complaint> {
+        match self.deployment().link.call(request, CALL_LIMIT) {
+            Err(CallError::Refused { reason, complaint: Some(number) }) => {
+                lock(&self.expected).push(number);
+                Err(Complaint { reason })
+            }
+            answer => Ok(or_fail(answer)),
+        }
     }
 
     pub(crate) fn note_error(&self, message: &str, location: &Location<'_>) {
@@ -79,11 +100,11 @@ impl RunningTest {
         }
     }
 
-    fn describe(&self, failure: &Arc<Failure>) -> Json {
+    pub(crate) fn describe(&self, failure: &Arc<Failure>) -> Json {
         let aborted = lock(&self.aborted);
         let by_this_failure = aborted.iter().filter(|(_, cause)| Arc::ptr_eq(cause, failure));
         let during: Vec<u64> = by_this_failure.map(|(fault, _)| *fault).collect();
-        failure.describe(self.file, &during)
+        failure.describe(self.start.file(), &during)
     }
 }
 
@@ -91,7 +112,16 @@ impl Drop for RunningTest {
     fn drop(&mut self) {
         let failure = self.failure().map(|failure| self.describe(&failure));
         let stop = self.afterwards == Afterwards::Stop;
-        let judgement = self.deployment().judge(json!({"op": "end", "failure": failure, "stop": stop}));
+        let request =
+            json!({"op": "end", "failure": failure, "stop": stop, "expected": *lock(&self.expected)});
+        let judgement = self.deployment().judge(request);
+        for text in &judgement.warnings {
+            // The runner hides what a passed test has printed with `eprintln!`.
+            let _ = writeln!(io::stderr(), "{HEADING} warning in {}: {text}", self.name);
+        }
+        if !judgement.passed && !judgement.excusable && would_hide(self.start, &judgement.text) {
+            fail_at_exit(format!("`should_panic` does not excuse {}\n{}", self.name, judgement.text));
+        }
         let section = format!("\n{HEADING}\n{}", judgement.text);
         // The test may have handled a recorded error, which has cut its faults short and left them unverified.
         let has_failed = !judgement.passed || self.error.get().is_some();

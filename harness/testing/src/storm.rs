@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::panic::Location;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -10,6 +11,9 @@ use serde_json::{Value as Json, json};
 use crate::answers::{Endpoint, WorkloadVerdict};
 use crate::at_exit::stop_at_exit;
 use crate::deployment::{Deployment, or_fail};
+use crate::each_call::{Body, Trial, run_trials};
+use crate::error::Complaint;
+use crate::failure::resume;
 use crate::fault::{Fault, FaultGuard};
 use crate::options::Options;
 use crate::running_test::{Afterwards, RunningTest};
@@ -65,6 +69,17 @@ impl Storm {
         self.endpoint(None).url
     }
 
+    /// Runs `trial` without a fault, and then with each request and each answer of its [`Trial::block`] lost.
+    ///
+    /// Each run has its own thread, which is left behind if it hangs. So move the addresses into the closure.
+    #[track_caller]
+    pub fn each_call(&self, trial: impl Fn(&Trial) + Send + Sync + 'static) {
+        let body: Body = Arc::new(trial);
+        if let Some(failure) = run_trials(&self.test, &body) {
+            resume(failure);
+        }
+    }
+
     /// Injects a fault such as `kill@db`, and heals it when the guard is dropped.
     #[track_caller]
     pub fn fault(&self, text: &str) -> FaultGuard<'_> {
@@ -87,6 +102,15 @@ impl Storm {
     #[track_caller]
     pub fn inject_when(&self, text: &str, when: &str) -> Fault<'_> {
         Fault::inject(&self.test, text, Some(when))
+    }
+
+    /// Like [`Storm::inject`], for a test that expects a refusal.
+    ///
+    /// # Errors
+    /// Fails if the fault is refused, or has no effect. The test then decides about that.
+    #[track_caller]
+    pub fn try_inject(&self, text: &str) -> Result<Fault<'_>, Complaint> {
+        Fault::try_inject(&self.test, text)
     }
 
     /// Heals all faults. A fault with a length first lasts that long.

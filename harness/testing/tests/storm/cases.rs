@@ -219,3 +219,70 @@ fn await_order(storm: &Storm) {
         order => order == "heal",
     });
 }
+
+fn check_pair(write: fn(&str) -> io::Result<String>) {
+    let storm = Storm::start("redis");
+    let address = storm.address();
+    storm.each_call(move |trial| {
+        ask(&address, "FLUSHALL").unwrap();
+        trial.block(|| write(&address));
+        assert_ne!(ask(&address, "DBSIZE").unwrap(), ":1", "half a pair");
+    });
+}
+
+#[test]
+#[ignore = "a case"]
+fn passes_at_each_call() {
+    check_pair(|address| ask(address, "MSET a 1 b 1"));
+}
+
+#[test]
+#[ignore = "a case"]
+fn half_done() {
+    check_pair(|address| ask(address, "SET a 1").and_then(|_| ask(address, "INCR b")));
+}
+
+#[test]
+#[ignore = "a case"]
+fn own_error() {
+    check_pair(|_| Err(io::Error::other("no price")));
+}
+
+#[test]
+#[ignore = "a case"]
+fn hang() {
+    check_pair(|address| {
+        let answer = ask(address, "MSET a 1 b 1");
+        if answer.is_err() && ask(address, "DBSIZE")? == ":0" {
+            thread::sleep(PATIENCE);
+        }
+        answer
+    });
+}
+
+#[test]
+#[ignore = "a case"]
+fn passes_with_expected_complaints() {
+    let storm = Storm::start(Options::new("redis").strict().log_ignore("a text"));
+    assert!(storm.try_inject("partiton").is_err());
+    assert!(storm.fault_when("network:reset", "after:call").try_heal().is_err());
+    let reset = storm.fault_when("network:reset", "after:call");
+    assert!(ask(&storm.address(), "INCR n").is_err());
+    assert!(reset.try_heal().unwrap().evidence["network_call"]["name"].is_string());
+}
+
+#[test]
+#[ignore = "a case"]
+#[should_panic(expected = "partiton")]
+fn passes_with_a_named_refusal() {
+    Storm::start("redis").inject("partiton");
+}
+
+#[test]
+#[ignore = "a case"]
+#[should_panic(expected = "a known bug")]
+fn hidden_refusal() {
+    let storm = Storm::start("redis");
+    let _ = panic::catch_unwind(panic::AssertUnwindSafe(|| storm.inject("partiton")));
+    panic!("a known bug");
+}

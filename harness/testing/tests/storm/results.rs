@@ -15,7 +15,7 @@ fn expect_text(text: &str, parts: &[&str]) {
 
 #[test]
 fn correct_tests_pass_in_parallel() {
-    expect_text(&Runner::start("passes", 3).expect_exit(0), &["3 passed"]);
+    expect_text(&Runner::start("passes", 3).expect_exit(0), &["6 passed", "Stormglass warning in "]);
 }
 
 #[test]
@@ -40,6 +40,10 @@ fn the_report_leads_with_the_test_and_its_line() {
 #[test]
 fn a_failure_says_why() {
     let reasons = [
+        ("half_done", ["half a pair", "STORMGLASS_CALL='after:"]),
+        ("own_error", ["without a fault", "no price"]),
+        ("hang", ["the trial did not end", "STORMGLASS_CALL='before:"]),
+        ("hidden_refusal", ["does not excuse", "partiton"]),
         ("bare_error", ["no price", "active faults: pause"]),
         ("caught_panic", ["another", "healed faults: pause"]),
         ("no_traffic", ["cases.rs:", "affected no connection"]),
