@@ -146,7 +146,10 @@ impl PartSeen {
             || self.has_declined_since(self.before_faults);
         let has_grown = is_often(self.lately) && self.has_declined_since(self.at_first)
             || self.fails_unlike_service(MOSTLY, PROOF_OF_SILENCE);
-        self.since_healing.failed >= MANY_FAILURES && (was_flawless && is_new || has_grown)
+        // New connections are too few for those numbers.
+        let keeps_failing =
+            self.is_new_connections && self.lately.failed > 0 && self.relapses.failed >= MIN_FAILURES;
+        keeps_failing || self.since_healing.failed >= MANY_FAILURES && (was_flawless && is_new || has_grown)
     }
 
     fn has_declined_since(&self, earlier: Counts) -> bool {
@@ -306,6 +309,7 @@ impl PartSeen {
             Standing::Broken if self.is_shard => {
                 format!("the last {} {} all failed", number(self.lately.total()), self.name())
             }
+            Standing::NoBaseline if self.is_new_connections => format!("{counts}, with `{error}`"),
             Standing::NoBaseline if began_early => {
                 format!("{counts}. That began without a fault; lower --rate if `{error}` comes from the load")
             }
