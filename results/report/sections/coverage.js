@@ -92,6 +92,8 @@ function checkerTable(checkers) {
 /** @param {Run} data */
 export function coverageSection(data) {
   if (data.start_failure) return null;
+  // A test without a workload has no operations to count.
+  if (data.test && data.ops.count === 0) return data.bands.length > 0 ? card("coverage", "Faults", null, faultTable(data)) : null;
   /** @type {Checker[]} */
   const checkers = data.checkers;
   const isStopped = data.overview.stopped_at_proof;
