@@ -61,7 +61,8 @@ def with_queue(driver: str, trial: Trial, **options: Any) -> Channel:
     return channel
 
 
-@CASES.add(BOTH, "queue.declare", counts=(NO_QUEUE, 0))
+# A declaration is a preparation, which a bare point skips.
+@CASES.add(BOTH, "queue.declare", bare=False, counts=(NO_QUEUE, 0))
 def declare(driver: str, trial: Trial) -> Action:
     return Channel(driver, trial).declare
 

@@ -33,6 +33,8 @@ class Row:
     # `none` is the control, which shows that the case itself is right.
     fault: str = "none"
     point: str = "control"
+    # A server whose packets are held stops sending, so Stormglass may have to say that it saw no end.
+    may_be_uncertain: bool = False
     # The problems of each try, by its key.
     tries: dict[str, list[str]] = field(default_factory=dict)
 
@@ -51,6 +53,7 @@ def rows_of(protocol: str, carrier: str) -> Iterator[Row]:
         faults.append(("status", "after"))
         if carrier != "compose":
             faults.append(("status", "before"))
+    holds_packets = protocol == "http" and carrier != "proxy"
     for case_name, case in cases_of(protocol).items():
         if carrier != "proxy" and not case.sample:
             continue
@@ -60,7 +63,7 @@ def rows_of(protocol: str, carrier: str) -> Iterator[Row]:
         for (fault, side), call in product(faults, calls):
             # A call without a name is encrypted, so it cannot be answered with a status.
             if side in case.sides and (case.names or fault != "status"):
-                yield Row(case_name, case, fault, f"{side}:{call}")
+                yield Row(case_name, case, fault, f"{side}:{call}", side == "after" and holds_packets)
 
 
 def check_caller(row: Row, seen: Seen) -> Iterator[str]:
@@ -86,6 +89,8 @@ def check_state(row: Row, caller: Caller, key: str) -> Iterator[str]:
 
 def check_evidence(row: Row, healed: Json) -> Iterator[str]:
     is_uncertain = '"is_uncertain": true' in json.dumps(healed)
+    if is_uncertain and row.may_be_uncertain:
+        return
     if is_uncertain != (row.case.uncertain and row.point.startswith("after:")):
         yield f"`is_uncertain` is {is_uncertain}"
 

@@ -15,13 +15,14 @@ mod upgrades;
 
 use serde_json::Value as Json;
 
-use crate::program::{Ended, LIMIT, Running, TestDir, finish, is_installed, stormglass};
+use crate::program::{Ended, LIMIT, Running, TestDir, is_installed, stormglass};
 
 /// Runs a command line of `run` in the test's directory.
 fn run(dir: &TestDir, line: &str) -> Ended {
     let mut command = stormglass(["run", "--seed", "1"]);
     command.args(shlex::split(line).unwrap()).arg("--out").arg(dir.out()).current_dir(dir.path());
-    finish(command)
+    // A scenario goes through all its points.
+    Running::start(command).end_within(3 * LIMIT)
 }
 
 fn execute(dir: &TestDir, line: &str) -> Ended {

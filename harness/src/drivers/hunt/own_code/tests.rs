@@ -82,6 +82,7 @@ fn a_fault_at_any_call_counts_for_the_call_that_it_has_caught() {
             name: "BLPOP".into(),
             was_answered: false,
             was_partly_delivered: false,
+            is_uncertain: false,
         };
         let id = first.scenario.plan().unwrap().schedule.steps[0].id;
         sample.calls.reached.insert(id, true);
