@@ -33,7 +33,9 @@ pub(crate) enum Operation {
     },
     Recover,
     Block,
-    Leave,
+    Leave {
+        error: Option<String>,
+    },
     Trial {
         failure: Option<ReportedFailure>,
         #[serde(default)]

@@ -12,7 +12,9 @@ from .link import StormglassError
 
 __tracebackhide__ = True
 
-NEVER_SWALLOWED = (AssertionError, StormglassError, unittest.SkipTest, pytest.exit.Exception)
+MAX_ERROR_CHARS = 1000
+# A `NameError` is a mistake in an error handler that has never run before.
+NEVER_SWALLOWED = (AssertionError, NameError, StormglassError, unittest.SkipTest, pytest.exit.Exception)
 
 
 class EachCallBlock:
@@ -33,7 +35,7 @@ class EachCallBlock:
         if self._is_abandoned(error):
             return False
         try:
-            struck = self._link.send("leave").wait(END_SECONDS)["struck"]
+            struck = self._link.send("leave", error=_describe(error)).wait(END_SECONDS)["struck"]
         except StormglassError:
             # A second error would hide that of the test. The end of the test repeats the refusal.
             if error is None:
@@ -52,7 +54,7 @@ class EachCallBlock:
         if self._is_abandoned(error):
             return False
         try:
-            left = await self._link.send("leave").wait_async(END_SECONDS)
+            left = await self._link.send("leave", error=_describe(error)).wait_async(END_SECONDS)
         except StormglassError:
             if error is None:
                 raise
@@ -64,8 +66,12 @@ class EachCallBlock:
         return self._deployment.block is not self or isinstance(error, GeneratorExit)
 
 
+def _describe(error: BaseException | None) -> str | None:
+    return ascii(error)[:MAX_ERROR_CHARS] if _may_swallow(error) else None
+
+
 def _may_swallow(error: object) -> bool:
-    if not isinstance(error, Exception) or isinstance(error, NEVER_SWALLOWED):
+    if not isinstance(error, (Exception, SystemExit)) or isinstance(error, NEVER_SWALLOWED):
         return False
     # A task group wraps the assertions of its tasks.
     members = getattr(error, "exceptions", None)

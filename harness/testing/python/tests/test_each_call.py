@@ -43,6 +43,7 @@ def test_half_a_transfer_fails_with_a_line_that_repeats_it(bank):
     """)
     assert bank.run() == {"half": "failure", "atomic": "passed"}
     assert "assert 70 == 100" in bank.text["half"]
+    assert "the block ended with ConnectionError" in bank.text["half"]
     assert bank.output().count("\na trial\n") == 1
     (bank.env["STORMGLASS_CALL"],) = re.findall(r"STORMGLASS_CALL='(.*?)'", bank.text["half"])
     assert bank.run("-k", "test_half") == {"half": "failure"}
@@ -148,3 +149,20 @@ def test_a_hang_fails_only_its_test(bank):
         assert "the trial did not end" in bank.text[name]
         assert "STORMGLASS_CALL='before:" in bank.text[name]
     assert "Timeout" in bank.text["timeout"]
+
+
+@pytest.mark.quick
+def test_an_exit_ends_the_block_and_a_misspelt_handler_fails(bank):
+    bank.tests("""
+        from bank import *
+        pytestmark = pytest.mark.stormglass("redis", scope="module")
+        def test_exit(storm, db):
+            with storm.each_call():
+                try: db.get("a")
+                except redis.ConnectionError: raise SystemExit(1)
+        def test_misspelt(storm, db):
+            with storm.each_call():
+                try: db.get("a")
+                except redis.ConnectionError: loger.warn()
+    """)
+    assert bank.run() == {"exit": "passed", "misspelt": "failure"}

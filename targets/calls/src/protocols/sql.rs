@@ -15,12 +15,11 @@ const MAX_PREPARED: usize = 2000;
 const MAX_ID_BYTES: usize = 64;
 
 /// Drivers and pools send these by themselves. The lists are in lower case, and without values.
-const PREPARING_VERBS: [&str; 12] = [
+const PREPARING_VERBS: [&str; 11] = [
     "begin",
     "start",
     "rollback",
     "savepoint",
-    "set",
     "reset",
     "show",
     "use",
@@ -72,6 +71,12 @@ fn only_prepares(statement: &str) -> bool {
             if rest.starts_with("statement ") || rest.starts_with('@') && !rest.starts_with("@@") =>
         {
             false
+        }
+        // Applications choose their tenant so.
+        ("set", rest) => {
+            !rest.starts_with("role ")
+                && !rest.starts_with("local ")
+                && (rest.starts_with('@') || !rest.contains('.'))
         }
         ("select", rest) => {
             PREPARING_QUERIES.contains(&rest) || CATALOG_QUERIES.iter().any(|it| text.contains(it))

@@ -143,7 +143,8 @@ impl Session<'_> {
 
     async fn answer(&self, Request { id, operation }: Request) {
         use Operation::{Block, Heal, Inject, Leave, Recover};
-        let is_about_fault = matches!(operation, Inject { .. } | Heal { .. } | Recover | Block | Leave);
+        let is_about_fault =
+            matches!(operation, Inject { .. } | Heal { .. } | Recover | Block | Leave { .. });
         let result: Result<Json, Refusal> = match operation {
             Operation::Begin { name } => self.begin(&name).await,
             Operation::Address { name } => self.address(name.as_deref().unwrap_or_default()).await,
@@ -152,7 +153,7 @@ impl Session<'_> {
             Operation::Heal { fault, aborted: false } => self.heal(fault).await,
             Operation::Recover => self.recover().await,
             Operation::Block => self.enter_block().await,
-            Operation::Leave => self.leave_block().await,
+            Operation::Leave { error } => self.leave_block(error).await,
             Operation::Trial { failure, hung } => self.end_trial(failure, hung).await,
             Operation::End { .. } => self.end(&operation).await,
             Operation::Start { .. } | Operation::Verdict | Operation::Stop => {

@@ -14,7 +14,7 @@ const VITEST_SKIP = "VITEST_PENDING";
 /** @type {(error: any) => boolean} `instanceof` would count as the test's own check for our error. */
 function maySwallow(error) {
   const kind = `${error?.name} ${error?.constructor?.name}`;
-  if (/AssertionError|JestExtendError|StormglassError/.test(kind)) return false;
+  if (/AssertionError|JestExtendError|ReferenceError|StormglassError/.test(kind)) return false;
   if (error?.matcherResult || error?.code === VITEST_SKIP) return false;
   return !Array.isArray(error?.errors) || error.errors.every(maySwallow);
 }
@@ -59,22 +59,24 @@ class Trial {
       await this.#call(site, "block");
       this.hasBlock = true;
       const [result] = await Promise.allSettled([Promise.resolve().then(action)]);
-      const left = await this.#call(site, "leave").catch((refusal) => {
+      const isSwallowed = result.status === "rejected" && maySwallow(result.reason);
+      const error = isSwallowed ? describeFailure({ error: result.reason }, this.#span.file).message : undefined;
+      const left = await this.#call(site, "leave", { error }).catch((refusal) => {
         // The test's own error matters more. The end of the test repeats the refusal.
         if (result.status === "fulfilled" && !this.#span.isSkipped()) throw refusal;
       });
       if (result.status === "fulfilled") return result.value;
-      if (left?.struck && maySwallow(result.reason)) return undefined;
+      if (left?.struck && isSwallowed) return undefined;
       throw result.reason;
     } finally {
       this.#isInBlock = false;
     }
   }
 
-  /** @type {(site: InstanceType<typeof CallSite>, op: string) => Promise<any>} */
-  #call(site, op) {
+  /** @type {(site: InstanceType<typeof CallSite>, op: string, fields?: object) => Promise<any>} */
+  #call(site, op, fields) {
     // An abandoned trial stops here for good, so that it does not disturb a later one.
-    return this.#hasEnded ? new Promise(() => {}) : this.#span.call(site, op);
+    return this.#hasEnded ? new Promise(() => {}) : this.#span.call(site, op, fields);
   }
 }
 

@@ -30,6 +30,8 @@ pub(super) struct EachCall {
     pub(super) sweep: Sweep,
     /// That of the current trial.
     block: Option<Block>,
+    /// What has left that block.
+    error: Option<String>,
     limit: Option<Duration>,
 }
 
@@ -53,7 +55,7 @@ impl Session<'_> {
         if self.state.borrow().test.is_none() {
             return refuse("only a test can try each call; move the block into one");
         }
-        let first = EachCall { sweep: Sweep::new(chosen_point()?), block: None, limit: None };
+        let first = EachCall { sweep: Sweep::new(chosen_point()?), block: None, error: None, limit: None };
         if self.state.borrow_mut().each_call.get_or_insert(first).block.is_some() {
             return refuse("a test can try the calls of only one block; split the test");
         }
@@ -74,7 +76,8 @@ impl Session<'_> {
         fault.step.heal().await.evidence.is_some()
     }
 
-    pub(super) async fn leave_block(&self) -> Result<Json, Refusal> {
+    pub(super) async fn leave_block(&self, error: Option<String>) -> Result<Json, Refusal> {
+        self.with_each_call(|it| it.error = error)?;
         let Some(block) = self.with_each_call(|it| it.block)? else { return refuse("no block has begun") };
         // A call without an answer may still be on its way to the proxy.
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -101,7 +104,9 @@ impl Session<'_> {
             );
         }
         let is_given = !self.plan.target.existing_servers().given().is_empty();
-        let found = points::of(&calls, omitted, self.runner.call_links(), is_given);
+        let links = self.runner.call_links();
+        let found =
+            self.with_each_call(|it| points::of(&calls, omitted, links, is_given, &it.sweep.points))?;
         self.with_each_call(|it| it.sweep.learn(found))?;
         Ok(json!({"struck": false}))
     }
@@ -121,7 +126,9 @@ impl Session<'_> {
             None => Ending::Passed,
         };
         let calls = if ending == Ending::Passed { Vec::new() } else { self.call_list().await };
-        if !self.with_each_call(|it| it.sweep.advance(Trial { is_struck, ending, calls }))? {
+        if !self.with_each_call(|it| {
+            it.sweep.advance(Trial { is_struck, ending, error: it.error.take(), calls })
+        })? {
             return self.with_each_call(|it| json!({"again": false, "failed": it.sweep.shown_trial()}));
         }
         self.end_faults().await;

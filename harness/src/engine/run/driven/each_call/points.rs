@@ -14,8 +14,15 @@ pub(super) struct Found {
     pub(super) warnings: Vec<String>,
 }
 
-/// `are_apart` says that nodes without a role are different services, and no cluster.
-pub(super) fn of(calls: &[Caught], omitted: u64, links: &CallLinks, are_apart: bool) -> Found {
+/// `are_apart` says that nodes without a role are different services, and no cluster. `known` has the points of
+/// earlier trials.
+pub(super) fn of(
+    calls: &[Caught],
+    omitted: u64,
+    links: &CallLinks,
+    are_apart: bool,
+    known: &[CallPoint],
+) -> Found {
     let point_at = |call: &Caught| {
         let (caller, callee) = match links.roles.len() {
             _ if are_apart && links.nodes.len() > 1 => ("", call.ends.callee.as_str()),
@@ -44,11 +51,16 @@ pub(super) fn of(calls: &[Caught], omitted: u64, links: &CallLinks, are_apart: b
                 earlier + 1
             ));
         }
+        let mut point = point.clone();
+        // A name that the first trial did not have may hold a value, and differ again in the next.
+        if !known.is_empty() && !known.iter().any(|it| it.name == point.name) {
+            point.name.truncate(point.name.find(' ').unwrap_or(point.name.len()));
+        }
         let counts = |other: &&CallPoint| {
             other.caller == point.caller && other.callee == point.callee && point.names(&other.name)
         };
         let occurrence = bare[..=at].iter().filter(counts).count() as u32;
-        let before = CallPoint { occurrence, has_number: occurrence == 1, ..point.clone() };
+        let before = CallPoint { occurrence, has_number: occurrence == 1, ..point };
         let after = CallPoint { stage: Stage::After, ..before.clone() };
         found.points.push(before);
         found.points.extend((!call.is_one_way).then_some(after));

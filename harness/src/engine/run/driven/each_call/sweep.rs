@@ -25,6 +25,8 @@ pub(super) enum Ending {
 pub(super) struct Trial {
     pub(super) is_struck: bool,
     pub(super) ending: Ending,
+    /// The error that has left its block.
+    pub(super) error: Option<String>,
     pub(super) calls: Vec<ListedCall>,
 }
 
@@ -51,7 +53,7 @@ pub(in crate::engine::run::driven) struct Sweep {
     phase: Phase,
     /// Takes the place of all points.
     chosen: Option<CallPoint>,
-    points: Vec<CallPoint>,
+    pub(super) points: Vec<CallPoint>,
     tried: usize,
     trials: usize,
     unreached: Vec<CallPoint>,
@@ -168,6 +170,10 @@ impl Sweep {
                 if group.len() > 1 { format!(" and the next {}", group.len() - 1) } else { String::new() };
             lines.push(format!("  {point}{others}: {}", group[0].trial.ending.summary()));
             lines.push(format!("    repeat it with {VARIABLE}={}", quote(&point)));
+            let error = group[0].trial.error.as_deref().and_then(|error| error.lines().next());
+            lines.extend(
+                error.map(|error| format!("    the block ended with {}", shorten(error, MAX_MESSAGE_CHARS))),
+            );
         }
         if struck > 1 && self.failures.len() == struck {
             lines.push("every point failed; the rule must allow that the block does nothing, and must use a connection that works".to_owned());
@@ -220,7 +226,10 @@ mod tests {
                 _ => Ending::Passed,
             };
             let is_struck = sweep.point().is_some() && letter != 'm';
-            assert_eq!(sweep.advance(Trial { is_struck, ending, calls: Vec::new() }), at + 1 < trials.len());
+            assert_eq!(
+                sweep.advance(Trial { is_struck, ending, error: None, calls: Vec::new() }),
+                at + 1 < trials.len()
+            );
         }
         sweep
     }
