@@ -32,10 +32,12 @@ use crate::record::run_results::RunResults;
 use crate::text::stable::stable;
 use parts::Standing;
 
+const MOSTLY: f64 = 0.75;
+
 /// Concludes from the waits of a run. A later wait was for a further part, and cannot undo a failure.
 pub fn recorded(log: &NemesisLog) -> Recovery {
     let conclude = |mark: &Mark| match RecoveryWait::of(mark) {
-        Some(wait) => unless_stalled(wait.conclusion(log), mark.time, log),
+        Some(wait) => unless_stalled(wait.conclusion(log), mark.time, failed_share(&wait), log),
         // Version 0.5 and earlier recorded only their conclusion.
         None => serde_json::to_value(&mark.value).and_then(serde_json::from_value).unwrap_or_else(|_| {
             Recovery { reason: "the recovery event is unreadable".to_owned(), ..Recovery::default() }
@@ -49,12 +51,20 @@ pub fn recorded(log: &NemesisLog) -> Recovery {
     recovery
 }
 
-/// Requests time out while the harness does not run, so a wait that was mostly such time accuses nobody.
-fn unless_stalled(recovery: Recovery, end: u64, log: &NemesisLog) -> Recovery {
+/// Returns the share of failures in the worst part, or 1 if more than a part is broken.
+fn failed_share(wait: &RecoveryWait) -> f64 {
+    let Sought::Clients(seen) = &wait.awaited else { return 1.0 };
+    let part = parts::worst(seen.parts.as_deref().unwrap_or_default());
+    let broken = part.filter(|part| seen.are_served() && part.standing() == Standing::Broken);
+    broken.map_or(1.0, |part| part.lately.failures() as f64 / part.lately.total().max(1) as f64)
+}
+
+/// Requests time out while the harness does not run, so stalls that explain most failures accuse nobody.
+fn unless_stalled(recovery: Recovery, end: u64, failed_share: f64, log: &NemesisLog) -> Recovery {
     let waited = (recovery.seconds.unwrap_or(0.0) * 1e9) as u64;
     let start = end.saturating_sub(waited);
-    if recovery.recovered != Some(false) || Stalls::of(log, waited).remainder(start, end) >= (end - start) / 4
-    {
+    let stalled = end - start - Stalls::of(log, waited).remainder(start, end);
+    if recovery.recovered != Some(false) || stalled as f64 <= MOSTLY * failed_share * (end - start) as f64 {
         return recovery;
     }
     let reason = format!("{}. The harness itself was stalled, which can explain that", recovery.reason);
@@ -177,14 +187,16 @@ mod tests {
         r#"{"time":0,"process":"nemesis","type":"info","f":"phase","value":{"phase":"deploy"}}"#;
 
     #[test]
-    fn only_a_stall_for_most_of_the_wait_prevents_an_accusation() {
-        for (began, expected) in [(6_000_000_000_u64, None), (7_500_000_000, Some(false))] {
+    fn only_a_stall_that_explains_most_failures_prevents_an_accusation() {
+        for (began, share, expected) in
+            [(6_000_000_000_u64, 1.0, None), (7_500_000_000, 1.0, Some(false)), (7_500_000_000, 0.3, None)]
+        {
             let stall = format!(
                 r#"{{"time":8000000000,"process":"nemesis","type":"info","f":"harness-stall","value":{{"began":{began}}}}}"#
             );
             let failed = Recovery { recovered: Some(false), seconds: Some(4.0), reason: String::new() };
             let log = NemesisLog::of(&history(&format!("{PHASE}\n{stall}")));
-            assert_eq!(unless_stalled(failed, 10_000_000_000, &log).recovered, expected);
+            assert_eq!(unless_stalled(failed, 10_000_000_000, share, &log).recovered, expected);
         }
     }
 }
