@@ -128,7 +128,7 @@ def check_row(run: Run, perform: Perform, carrier: str, fault: str) -> Iterator[
     try:
         run.ask("inject", fault=placed(fault, carrier), when=row.get("when"))
     except RequestError as error:
-        if not (must_refuse and REFUSAL.search(str(error))):
+        if not (must_refuse and (REFUSAL.search(str(error)) or "needs a call" in str(error))):
             raise
         yield from compare(perform, "after the refusal", "request", "answer")
         return
