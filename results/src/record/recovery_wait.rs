@@ -179,7 +179,7 @@ pub struct PartSeen {
     pub streak: u64,
     /// The most answers in a row between two of the `relapses` after a fault.
     pub streak_between_relapses: u64,
-    /// If it has failed long after the healing of an earlier fault, the most answers in a row before such a failure.
+    /// If it has failed outside an outage, the most answers in a row before such a failure after an earlier fault.
     pub streak_before_relapse: Option<u64>,
     /// Whether the workload still sends such requests.
     pub is_asked: bool,

@@ -57,6 +57,8 @@ struct Cell {
     first_sent: u64,
     last_error: Option<String>,
     streak_before_relapse: Option<u64>,
+    /// When the last request was sent that failed although its address was serving again.
+    relapsed_at: u64,
 }
 
 impl Cell {
@@ -76,6 +78,11 @@ impl Cell {
 
     fn before_faults(&self) -> Counts {
         self.before_faults.unwrap_or(self.all)
+    }
+
+    /// Returns the streak that it must outlast, if a failure cannot have been the tail of an outage.
+    fn streak_to_outlast(&self, healed_at: u64) -> Option<u64> {
+        self.streak_before_relapse.or((self.relapsed_at > healed_at).then_some(0))
     }
 }
 
@@ -107,8 +114,8 @@ pub struct Shares {
     has_had_fault: bool,
     healed_at: u64,
     first_served_at: Option<u64>,
-    /// The first success since a healing.
-    served_again_at: u64,
+    /// For each address, its first success since a healing.
+    served_again_at: BTreeMap<usize, u64>,
     /// When the load last went on after a pause, in which no part was asked.
     resumed_at: u64,
     last_operation_at: u64,
@@ -139,7 +146,7 @@ impl Shares {
             has_had_fault: false,
             healed_at: 0,
             first_served_at: None,
-            served_again_at: 0,
+            served_again_at: BTreeMap::new(),
             resumed_at: 0,
             last_operation_at: 0,
             changed_at: BTreeMap::new(),
@@ -168,7 +175,8 @@ impl Shares {
 
     /// Returns when the system first served after that.
     pub fn served_again_at(&self) -> u64 {
-        self.served_again_at.max(self.healed_at)
+        let since_healing = self.served_again_at.values().filter(|time| **time >= self.healed_at);
+        since_healing.min().copied().unwrap_or(self.healed_at)
     }
 
     /// Returns whether this node has served a change since healing, which a standby has not.
@@ -302,8 +310,9 @@ impl Shares {
             Class::Unmarked => self.guess(fields),
             Class::Failed => self.remember_failure(event.event_type, fields),
         };
+        let address = client % self.addresses.len().max(1);
         if class == Class::Served {
-            self.note_success(event, is_change);
+            self.note_success(event, address, is_change);
         }
         if is_change {
             self.shards.note(event, sighting);
@@ -311,7 +320,7 @@ impl Shares {
                 (sighting == Sighting::Failed).then(|| shorten(&wording::text(fields), MAX_ERROR_CHARS));
             self.new_connections.note(client as u32, from, error);
         }
-        let key = (event.f.clone(), (client % self.addresses.len().max(1), is_change));
+        let key = (event.f.clone(), (address, is_change));
         if self.cells.len() >= MAX_CELLS && !self.cells.contains_key(&key) {
             return;
         }
@@ -322,6 +331,11 @@ impl Shares {
             ..Cell::default()
         });
         cell.all.add(sighting);
+        let was_serving =
+            self.served_again_at.get(&address).is_some_and(|it| (self.healed_at..from).contains(it));
+        if self.has_had_fault && was_serving && sighting.is_failure() {
+            cell.relapsed_at = from;
+        }
         if !self.has_had_fault && self.first_served_at.is_some_and(|first| from < first + START) {
             cell.at_first.add(sighting);
         }
@@ -334,10 +348,11 @@ impl Shares {
         }
     }
 
-    fn note_success(&mut self, event: &Event, is_change: bool) {
+    fn note_success(&mut self, event: &Event, address: usize, is_change: bool) {
         self.first_served_at.get_or_insert(event.time);
-        if self.served_again_at < self.healed_at {
-            self.served_again_at = event.time;
+        let served_again_at = self.served_again_at.entry(address).or_insert(event.time);
+        if *served_again_at < self.healed_at {
+            *served_again_at = event.time;
         }
         if let Some(node) = event.node.as_ref().filter(|_| is_change) {
             self.changed_at.insert(node.clone(), event.time);
@@ -391,6 +406,12 @@ impl Shares {
     /// Returns the reads at the address of this client.
     pub(crate) fn reads_of(&self, client: u32) -> PartSeen {
         self.see_side((client as usize % self.addresses.len().max(1), false))
+    }
+
+    /// Returns the reads at each address that must serve them.
+    pub(crate) fn reads_by_address(&self, exempt: &[String]) -> impl Iterator<Item = PartSeen> {
+        let sides = self.sides_in_service(exempt).into_iter();
+        sides.filter(|(_, is_change)| !is_change).map(|side| self.see_side(side))
     }
 
     fn see_side(&self, side: Side) -> PartSeen {
@@ -514,7 +535,7 @@ impl Shares {
             streak_between_relapses: streaks.map(|it| count(it).answers()).max().unwrap_or(0),
             streak_before_relapse: cells
                 .iter()
-                .filter_map(|cell| cell.streak_before_relapse)
+                .filter_map(|cell| cell.streak_to_outlast(self.healed_at))
                 .reduce(u64::saturating_add),
             streak: count(&answers[after_failures..]).answers(),
             is_slow: self.is_only_slow(&answers[answers.len() / 2..]),

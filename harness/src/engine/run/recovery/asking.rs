@@ -6,7 +6,7 @@ use checkers::Event;
 use results::internal::{Demands, OpenCall, forgotten_calls};
 use results::nemesis::NemesisLog;
 use targets::clients::external::Programs;
-use workloads::{Context, Generator, Next, Thread};
+use workloads::{Capability, Context, Generator, Next, Thread};
 
 use crate::engine::plan::Plan;
 use crate::recorder::Recorder;
@@ -47,13 +47,20 @@ impl Claims<'_> {
         history.as_ref().map(NemesisLog::of).unwrap_or_default()
     }
 
+    /// Returns whether the load reads so seldom that the wait adds reads of its own.
+    pub(super) fn adds_reads(&self) -> bool {
+        let plan = self.plan;
+        plan.has_own_code() && plan.custom.is_none() && plan.workload.requires() == [Capability::Set]
+    }
+
     pub(in crate::engine::run) fn is_part_open(&self, now: u64) -> bool {
         let for_requests = Duration::from_secs_f64((MIN_REQUESTS / self.plan.rate).min(MAX_TIME_FOR_THEM));
         let for_streak = for_requests.max(self.plan.time_limit / STREAK_DIVISOR).as_nanos() as u64;
         let is_open = self.recorder.shares(|shares| {
             let demands =
                 if now < shares.served_again_at() + for_streak { Demands::Streak } else { Demands::Answer };
-            shares.is_open(demands, self.exempt, now)
+            let awaits_reads = self.adds_reads() && shares.has_few_good_reads(self.exempt);
+            awaits_reads || shares.is_open(demands, self.exempt, now)
         });
         is_open == Some(true)
     }

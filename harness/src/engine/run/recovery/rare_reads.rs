@@ -1,12 +1,14 @@
 //! Adds reads to a load that seldom sends one, until the reads at each address have shown whether they work.
 
 use checkers::Event;
-use workloads::{Capability, Context, Generator, Next, Op, Thread};
+use workloads::{Context, Generator, Next, Op, Thread};
 
 use super::asking::Claims;
 
 /// A read returns the whole set, so this bounds the history, in ns.
 const INTERVAL: u64 = 100_000_000;
+/// The first reads do not wait for it, so that a healthy run ends soon.
+const PROMPT_READS: u32 = 30;
 const TURN_OF_OTHERS: u32 = 4;
 
 pub(in crate::engine::run) struct WithRareReads<'a, G> {
@@ -22,10 +24,8 @@ pub(in crate::engine::run) struct WithRareReads<'a, G> {
 
 impl<'a, G> WithRareReads<'a, G> {
     pub(in crate::engine::run) fn new(load: G, claims: &'a Claims<'a>) -> Self {
-        let plan = claims.plan;
-        let is_wanted =
-            plan.has_own_code() && plan.custom.is_none() && plan.workload.requires() == [Capability::Set];
-        let read = plan.workload.operations().into_iter().find(|it| is_wanted && it.read_only);
+        let operations = claims.plan.workload.operations();
+        let read = operations.into_iter().find(|it| claims.adds_reads() && it.read_only);
         WithRareReads {
             load,
             claims,
@@ -50,7 +50,9 @@ impl<'a, G> WithRareReads<'a, G> {
         let other =
             ctx.free.iter().find(|thread| self.sent.is_multiple_of(TURN_OF_OTHERS) && !needs_read(thread));
         let thread = other.unwrap_or(in_need);
-        self.due = ctx.time + INTERVAL;
+        if self.sent >= PROMPT_READS {
+            self.due = ctx.time + INTERVAL;
+        }
         self.is_turn_of_load = true;
         Some(Next::Invoke(*thread, read.clone()))
     }

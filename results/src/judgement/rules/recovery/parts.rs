@@ -9,7 +9,7 @@ use crate::text::words::{clean, counted, number};
 
 /// So many answers in a row show that a part works. One that fails a fifth of its requests gives them once in 800.
 const FULL_STREAK: u64 = 30;
-/// A part that has failed between two faults must give at least so many.
+/// A part that has failed while others worked must give at least so many.
 const STREAK_OF_SUSPECT: u64 = 10;
 /// After a relapse, a streak must be this many times too long to be luck.
 const ODDS_AGAINST_LUCK: f64 = 1000.0;
@@ -74,6 +74,14 @@ impl Shares {
     pub fn lacks_reads_of(&self, client: u32) -> bool {
         let reads = self.reads_of(client);
         reads.streak < STREAK_OF_SUSPECT || !reads.has_lasting_streak()
+    }
+
+    /// Returns whether the reads at an address seem to work, but are too few to rule out luck.
+    pub fn has_few_good_reads(&self, exempt: &[String]) -> bool {
+        self.reads_by_address(exempt).any(|reads| {
+            let has_just_failed = reads.streak == 0 && reads.since_healing.total() > 0;
+            reads.has_worked() && !has_just_failed && reads.streak < STREAK_OF_SUSPECT
+        })
     }
 
     /// Returns whether the verdict may depend on a part that has had too few requests, as one whose requests hang.
@@ -190,9 +198,10 @@ impl PartSeen {
         2 * self.streak > 3 * earlier_streak
     }
 
-    /// Returns whether it has failed long after an earlier fault, and may only not have done so yet after this one.
+    /// Returns whether it has failed outside an outage, and may only not have done so again yet.
     fn may_relapse(&self) -> bool {
-        let Some(earlier) = self.streak_before_relapse.filter(|_| self.is_asked && self.has_worked()) else {
+        let is_claimed = self.is_asked && self.has_worked() && !self.is_covered();
+        let Some(earlier) = self.streak_before_relapse.filter(|_| is_claimed) else {
             return false;
         };
         match self.service_before_faults.failures() {

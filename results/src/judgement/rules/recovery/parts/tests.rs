@@ -300,3 +300,43 @@ fn timeouts_accuse_only_beside_quick_answers() {
         assert_eq!(worst(&shares.parts(&[], ms * MS)).map(PartSeen::standing), Some(expected));
     }
 }
+
+/// After a kill, adds succeed at one address, and each twentieth request is a read with the next of these outcomes.
+fn with_rare_reads(outcomes: &[EventType]) -> (Shares, u64) {
+    let rules = ProgressRules::new(OperationsEvent::default());
+    let mut shares = Shares::new(rules, vec!["api-1".to_owned()], 1, 2_000 * MS);
+    nemesis(&mut shares, 0, "phase", json!({"phase": "load"}));
+    let reads = [&[EventType::Ok; 5], outcomes].concat();
+    let steps = 20 * reads.len() as u64;
+    for step in 1..=steps {
+        for action in ["install", "heal"].into_iter().filter(|_| step == 101) {
+            nemesis(&mut shares, step, "kill", json!({"id": 1, "action": action}));
+        }
+        let (f, outcome) = match step % 20 {
+            0 => ("read", reads[step as usize / 20 - 1]),
+            _ => ("add", EventType::Ok),
+        };
+        for status in [EventType::Invoke, outcome] {
+            shares.note(&Event::new(step * MS, Process::client(0).unwrap(), status, f, 1));
+        }
+    }
+    (shares, steps * MS)
+}
+
+#[test]
+fn one_success_does_not_clear_an_operation_that_failed_while_others_worked() {
+    for (successes, is_awaited) in [(1, true), (9, true), (10, false)] {
+        let outcomes = [vec![EventType::Info; 3], vec![EventType::Ok; successes]].concat();
+        let (shares, now) = with_rare_reads(&outcomes);
+        assert_eq!(shares.is_open(Demands::Answer, &[], now), is_awaited, "{successes}");
+        assert!(!shares.has_broken_part(now));
+    }
+}
+
+#[test]
+fn a_few_good_reads_can_be_luck() {
+    for (successes, are_few) in [(1, true), (9, true), (10, false)] {
+        let (shares, _) = with_rare_reads(&vec![EventType::Ok; successes]);
+        assert_eq!(shares.has_few_good_reads(&[]), are_few, "{successes}");
+    }
+}
