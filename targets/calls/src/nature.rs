@@ -1,12 +1,16 @@
-//! What a call does, as far as the first word of its name shows. It only orders the points of a request.
+//! What a call seems to do. That orders the points of a request, and tells which unreached points matter.
 
 use crate::protocols::EXCHANGE;
+use crate::protocols::reading::is_among;
 use crate::trace::Caught;
 
-const READS: [&str; 17] = [
-    "SELECT", "GET", "HEAD", "MGET", "HGET", "HMGET", "HGETALL", "EXISTS", "LRANGE", "SMEMBERS", "ZRANGE",
-    "WATCH", "find", "getMore", "count", "distinct", "FETCH",
-];
+/// The first words of the calls that only read, in HTTP, MongoDB and Redis.
+const READS: &str = "GET HEAD find getMore count distinct listCollections listIndexes BITCOUNT BITPOS DBSIZE DUMP \
+    EVAL_RO EVALSHA_RO EXISTS FCALL_RO GEODIST GEOPOS GEOSEARCH GETBIT GETRANGE HEXISTS HGET HGETALL HKEYS HLEN HMGET \
+    HRANDFIELD HSCAN HSTRLEN HVALS KEYS LINDEX LLEN LPOS LRANGE MGET OBJECT PFCOUNT PTTL SCAN SCARD SDIFF SINTER \
+    SISMEMBER SMEMBERS SMISMEMBER SRANDMEMBER SSCAN STRLEN SUNION TIME TTL TYPE WATCH XINFO XLEN XPENDING XRANGE XREAD \
+    XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYLEX ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYSCORE ZREVRANK ZSCAN \
+    ZSCORE";
 
 /// What a call does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,17 +25,22 @@ pub enum Nature {
     Unnamed,
 }
 
+pub(crate) fn verb_of(name: &str) -> &str {
+    name.split(' ').next().unwrap_or_default()
+}
+
+/// Returns whether a call with this name only reads. The name of an SQL statement is too short to tell.
+pub(crate) fn names_read(name: &str) -> bool {
+    is_among(verb_of(name), READS) || name == "CONFIG GET"
+}
+
 impl Caught {
     /// Returns what the call does.
     pub fn nature(&self) -> Nature {
-        let verb = self.call.split(' ').next().unwrap_or_default();
-        let is_among = |verbs: &[&str]| verbs.iter().any(|known| known.eq_ignore_ascii_case(verb));
-        let calls_function = || self.call.contains('(') && !self.call.to_ascii_uppercase().contains(" FROM ");
-        match verb {
+        match verb_of(&self.call) {
             _ if self.is_preparation || self.was_sent_back => Nature::Preparation,
             EXCHANGE => Nature::Unnamed,
-            _ if is_among(&["SELECT"]) && calls_function() => Nature::Write,
-            _ if is_among(&READS) => Nature::Read,
+            _ if self.is_read => Nature::Read,
             _ => Nature::Write,
         }
     }

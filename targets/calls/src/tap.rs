@@ -155,6 +155,7 @@ impl Tap {
             ends: self.ends.clone(),
             call: call.name.clone(),
             is_preparation: call.is_preparation,
+            is_read: call.is_read,
             is_one_way: call.due == Due::Nothing,
             is_uncertain: *is_exchange,
             ..Caught::default()

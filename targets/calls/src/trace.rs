@@ -18,6 +18,8 @@ pub struct Caught {
     pub call: String,
     /// Whether it is a handshake, a preparation or a heartbeat.
     pub is_preparation: bool,
+    /// Whether it seems to change nothing.
+    pub is_read: bool,
     /// Whether its protocol has no answer for it.
     pub is_one_way: bool,
     /// Whether the callee has only asked for it again, as with `NOSCRIPT`.

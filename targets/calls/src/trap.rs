@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::counts::Ends;
 use crate::gate::Gate;
+use crate::nature::verb_of;
 use crate::point::{CallPoint, Stage};
 use crate::protocols::Family;
 use crate::protocols::call::{Call, Due};
@@ -65,7 +66,7 @@ pub(crate) struct Armed {
 
 /// A script is sent again by its digest or whole.
 fn verb(name: &str) -> &str {
-    if name.starts_with("EVAL") { "EVAL" } else { name.split(' ').next().unwrap_or_default() }
+    if name.starts_with("EVAL") { "EVAL" } else { verb_of(name) }
 }
 
 impl Armed {

@@ -59,7 +59,7 @@ def test_each_trial_has_fresh_function_fixtures(bank, scope, workers):
         def runs():
             runs = []
             yield runs
-            assert len(runs) % 5 == 0
+            assert len(runs) % 6 == 0
         class TestClass:
             @pytest.mark.parametrize("n", [1, 2])
             def test_fresh(self, storm, db, tmp_path, caplog, capsys, runs, n):
@@ -201,3 +201,55 @@ def test_strict_tells_the_first_use_of_a_driver_from_a_write_that_is_made_once(p
     assert project.run() == {"savepoint": "passed", "bonus": "failure", "catalog": "failure"}
     assert "only the first trial reached `before:call(INSERT INTO bonus" in project.text["bonus"]
     assert "after:call(SELECT nextval" in project.text["catalog"]
+
+
+def test_strict_tells_a_cached_query_from_a_function_that_writes_once(project):
+    project.tests("""
+        import psycopg
+        pytestmark = pytest.mark.stormglass("postgres", scope="module", strict=True)
+        done = set()
+        @pytest.mark.parametrize("once", ["WITH t AS (SELECT now()) SELECT * FROM t", "SELECT * FROM lo_creat(-1)"],
+                                 ids=["read", "write"])
+        def test_once(storm, once):
+            with psycopg.connect(storm.url(), autocommit=True) as db, storm.each_call():
+                if once not in done: done.add(db.execute(once) and once)
+                db.execute("CREATE TABLE IF NOT EXISTS t (n int)")
+    """)
+    assert project.run() == {"once[read]": "passed", "once[write]": "failure"}
+
+
+def test_calls_that_only_later_runs_make_are_tried(bank):
+    bank.tests("""
+        from bank import *
+        pytestmark = pytest.mark.stormglass("redis", scope="module", strict=True)
+        def test_warm(storm, db):
+            is_warm = db.incr("runs") > 1
+            with storm.each_call():
+                db.get("a")
+                if is_warm: transfer(db)
+            assert total(db) == 100
+    """)
+    assert bank.run() == {"warm": "failure"}
+    assert "after:call(DECRBY)" in bank.text["warm"]
+
+
+def test_each_script_is_tried_however_it_is_sent(bank):
+    bank.tests("""
+        from bank import *
+        pytestmark = pytest.mark.stormglass("redis", scope="module", strict=True)
+        @pytest.mark.parametrize("sent", ["alternately", "unloaded"])
+        @pytest.mark.parametrize("change", ["set", "incrby"])
+        def test_retry(storm, db, change, sent):
+            scripts = ["return 1", f"return redis.call('{change}', 'b', 30)"]
+            is_whole = sent == "alternately" and db.incr(f"runs of {change}") % 2
+            db.script_flush()
+            if sent == "alternately": [db.script_load(it) for it in scripts]
+            def run(script): db.eval(script, 0) if is_whole else db.register_script(script)()
+            with storm.each_call():
+                for script in scripts:
+                    try: run(script)
+                    except redis.ConnectionError: run(script)
+            assert total(db) == 130
+    """)
+    for name, result in bank.run().items():
+        assert result == ("passed" if "set" in name else "failure"), bank.text.get(name)

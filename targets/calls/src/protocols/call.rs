@@ -4,6 +4,8 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::nature::names_read;
+
 /// A call, at the moment when its name is known. That is before the callee has all of it.
 #[derive(Clone)]
 pub(crate) struct Call {
@@ -15,11 +17,15 @@ pub(crate) struct Call {
     pub(crate) due: Due,
     /// Whether it is a handshake, a preparation or a heartbeat.
     pub(crate) is_preparation: bool,
+    /// Whether it seems to change nothing.
+    pub(crate) is_read: bool,
 }
 
 impl Call {
     pub(super) fn new(name: impl Into<String>, start: usize, due: Due) -> Self {
-        Call { name: name.into(), text: Text::Words(Vec::new()), start, due, is_preparation: false }
+        let name = name.into();
+        let is_read = names_read(&name);
+        Call { name, text: Text::Words(Vec::new()), start, due, is_preparation: false, is_read }
     }
 
     pub(super) fn preparation(name: impl Into<String>, start: usize, due: Due) -> Self {

@@ -10,6 +10,7 @@
 //! | `redis`, `postgres`, `mysql`, `mongodb`, `amqp`, `http`, `http2` | one protocol each |
 //! | `sql` | the statements of one connection |
 //! | `statement`, `route` | the name of a statement or a path, without its values |
+//! | `reading` | whether a statement only reads |
 //! | `input`, `frames` | lines, fields and messages that arrive in pieces |
 //!
 //! A new protocol needs a file here, a case in `recognize`, its reads in `nature.rs`, and rows in `ci/calls`.
@@ -23,6 +24,7 @@ mod input;
 mod mongodb;
 mod mysql;
 mod postgres;
+pub(crate) mod reading;
 mod redis;
 pub(crate) mod route;
 mod sql;

@@ -166,7 +166,8 @@ impl Redis {
         }
         let text = Text::Words(vec![String::from_utf8_lossy(&self.requests.words.join(&b' ')).into_owned()]);
         let is_preparation = PREPARATIONS.contains(&command);
-        (self.commits.len() < MAX_UNANSWERED).then_some(Call { name, text, start, due, is_preparation })
+        let call = Call { text, is_preparation, ..Call::new(name, start, due) };
+        (self.commits.len() < MAX_UNANSWERED).then_some(call)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::call::{Call, Due, Text};
-use super::statement;
+use super::{reading, statement};
 
 /// The rest of a statement does not change its name.
 pub(super) const KEPT_BYTES: usize = 16 << 10;
@@ -46,6 +46,7 @@ pub(super) struct Statement {
     shape: String,
     text: Arc<str>,
     is_preparation: bool,
+    is_read: bool,
 }
 
 impl Statement {
@@ -55,6 +56,7 @@ impl Statement {
             shape: statement::shape(&without_values),
             text: text[..text.floor_char_boundary(TEXT_BYTES)].into(),
             is_preparation: without_values.split(';').all(only_prepares),
+            is_read: without_values.split(';').all(reading::only_reads),
         }
     }
 
@@ -117,8 +119,8 @@ impl Statements {
     }
 
     pub(super) fn query(&mut self, statement: Statement, start: usize, due: Due) -> Call {
-        let Statement { shape, text, is_preparation } = statement;
-        Call { name: self.in_context(shape), text: Text::Sql(text), start, due, is_preparation }
+        let Statement { shape, text, is_preparation, is_read } = statement;
+        Call { name: self.in_context(shape), text: Text::Sql(text), start, due, is_preparation, is_read }
     }
 
     /// Every transaction ends alike, so its last statement tells it from the others.

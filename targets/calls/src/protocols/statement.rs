@@ -66,6 +66,10 @@ pub(super) fn shape(text: &str) -> String {
     for part in text.split_inclusive(';') {
         for word in telling_words(part) {
             if shape.len() + word.len() > MAX_BYTES {
+                // A list of columns without spaces is one word with its table.
+                let table = word.split_once('(').map(|(table, _)| table);
+                let needs_table = shape.to_ascii_lowercase().ends_with("into ");
+                shape.extend(table.filter(|table| needs_table && shape.len() + table.len() <= MAX_BYTES));
                 return finished(&shape);
             }
             shape.push_str(word);

@@ -37,6 +37,21 @@ fn an_answer_that_asks_again_leaves_the_point_set() {
 }
 
 #[test]
+fn one_point_counts_scripts_however_they_are_sent() {
+    let scripts = vec![(Caller, commands(&["EVAL first 0", "GET key", "EVALSHA 0123456789 0"]))];
+    assert!(held("before:call(EVAL*)#2", &scripts).unwrap().contains("0123456789"));
+    assert_eq!(held("before:call(EVAL)#2", &scripts), None);
+}
+
+#[test]
+fn a_name_keeps_its_table_before_a_long_list_of_columns() {
+    let statement = format!("insert into pay({}b) values (1)\0", "a_column,".repeat(20));
+    let mut conversation = postgres();
+    conversation.push((Caller, messages(&[('Q', &statement)])));
+    assert!(names(Opening::Seen, &conversation).contains(&"insert into pay".to_owned()));
+}
+
+#[test]
 fn interim_messages_pass() {
     let mut copy = postgres();
     copy.extend([

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use calls::{CallPoint, Caught, Nature, Stage};
+use calls::{ANY_SCRIPT, CallPoint, Caught, Nature, Stage};
 
 use crate::faults::call_links::CallLinks;
 
@@ -49,8 +49,9 @@ pub(super) fn of(
         let name = call.lasting_name().to_owned();
         CallPoint { caller: caller.to_owned(), callee: callee.to_owned(), name, ..CallPoint::any() }
     };
-    // The next trial finds the script loaded, and so lacks the call that was sent back.
-    let calls = Vec::from_iter(calls.iter().filter(|call| !call.was_sent_back));
+    // The second trial usually finds the script loaded, and so lacks the call that was sent back.
+    let calls = Vec::from_iter(calls.iter().filter(|call| !call.was_sent_back || !known.is_empty()));
+    let any_script = CallPoint { name: ANY_SCRIPT.to_owned(), ..CallPoint::any() };
     let bare = Vec::from_iter(calls.iter().map(|call| point_at(call)));
     let mut found =
         Found { names: bare.iter().map(|point| point.name.clone()).collect(), ..Found::default() };
@@ -73,8 +74,10 @@ pub(super) fn of(
             ));
         }
         let mut point = point.clone();
-        // A name that the first trial did not have may hold a value, and differ again in the next.
-        if !known.is_empty() && !known.iter().any(|it| it.name == point.name) {
+        if any_script.names(&point.name) {
+            point.name.clone_from(&any_script.name);
+        } else if !known.is_empty() && !known.iter().any(|it| it.name == point.name) {
+            // A name that the first trial did not have may hold a value, and differ again in the next.
             point.name.truncate(point.name.find(' ').unwrap_or(point.name.len()));
         }
         let counts = |other: &&CallPoint| {

@@ -12,7 +12,7 @@ use super::points::{Found, verb_of};
 use crate::engine::flags::shell::quote;
 
 const MAX_POINTS: usize = 200;
-const RESET: &str = "let the test's fixtures reset its data and caches";
+const RESET: &str = "let each trial begin with fresh data, caches and clients";
 const MAX_NAMED: usize = 5;
 const MAX_MESSAGE_CHARS: usize = 200;
 
@@ -48,6 +48,8 @@ enum Phase {
     AtPoint,
     /// A trial without a fault must pass before this one counts.
     Control(Failed),
+    /// A trial without a fault shows the calls that only later runs make, as with a warm cache.
+    SecondLook,
     Done,
 }
 
@@ -68,6 +70,8 @@ pub(in crate::engine::run::driven) struct Sweep {
     /// A later trial than the first that has failed without a fault, or the one that it was to confirm.
     unconfirmed: Option<Failed>,
     has_failed_at_first: bool,
+    /// Whether a later trial than the first has shown its calls.
+    has_second_look: bool,
 }
 
 fn named(points: &[CallPoint]) -> String {
@@ -115,6 +119,7 @@ impl Sweep {
                 ..Found::default()
             };
         }
+        self.has_second_look |= self.trials > 0 || self.chosen.is_some();
         if self.trials == 0 {
             self.first = found.clone();
         }
@@ -145,10 +150,16 @@ impl Sweep {
             Phase::AtPoint => self.phase = Phase::Control(this),
             Phase::Control(suspect) if has_passed => self.failures.push(suspect),
             Phase::Control(suspect) => self.unconfirmed = Some(suspect),
+            Phase::SecondLook => {
+                self.has_second_look = true;
+                self.unconfirmed = (!has_passed).then_some(this);
+            }
             Phase::Done => return false,
         }
         if has_passed && self.tried < self.points.len().min(MAX_POINTS) {
             self.phase = Phase::AtPoint;
+        } else if has_passed && is_struck && !self.has_second_look {
+            self.phase = Phase::SecondLook;
         }
         !matches!(self.phase, Phase::Done)
     }
@@ -175,18 +186,15 @@ impl Sweep {
     pub(in crate::engine::run::driven) fn missed_writes(&self) -> Option<String> {
         let mut missed = self.first.writes.clone();
         missed.retain(|point| self.unreached.contains(point) && !self.is_renamed(point));
-        missed.first().map(|_| format!("only the first trial reached {}; {RESET}", named(&missed)))
+        missed
+            .first()
+            .map(|_| format!("only the first trial reached {}, which may write; {RESET}", named(&missed)))
     }
 
-    /// A name that holds a value differs in every trial, while another statement keeps its name. A driver sends a
-    /// script whole only once, and then by its digest.
+    /// A name that holds a value differs in every trial, while another statement keeps its name.
     fn is_renamed(&self, write: &CallPoint) -> bool {
         let verb = verb_of(&write.name);
-        self.new_names.iter().any(|(name, trials)| {
-            let new_verb = verb_of(name);
-            let is_by_digest = verb.starts_with("EVAL") && new_verb.starts_with("EVALSHA");
-            is_by_digest || new_verb == verb && *trials == 1
-        })
+        self.new_names.iter().any(|(name, trials)| verb_of(name) == verb && *trials == 1)
     }
 
     /// Returns the lines on the failures that the faults have caused. Those at neighbouring points are one.
@@ -294,7 +302,15 @@ mod tests {
         assert_eq!((sweep.shown_trial(), sweep.obstacle()), (Some(2), None));
         assert_eq!(sweep.warnings(), ["not reached: `before:call(D)`"]);
         assert!(sweep.missed_writes().is_some_and(|text| text.contains("call(D)")));
-        assert_eq!(after("pmppp").missed_writes(), None);
+        assert_eq!(after("pmpppp").missed_writes(), None);
+    }
+
+    #[test]
+    fn a_last_trial_without_a_fault_must_pass_too() {
+        assert_eq!(after("pppppp").obstacle(), None);
+        assert!(
+            after("pppppf").obstacle().is_some_and(|text| text.contains("call(D)` has done lasting damage"))
+        );
     }
 
     #[test]
@@ -305,12 +321,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_varying_name_or_a_digest_stands_in_for_a_write_of_the_first_trial() {
+    fn only_a_varying_name_stands_in_for_a_write_of_the_first_trial() {
         for (names, is_missed) in [
             (["INSERT INTO bonus", "INSERT INTO visits", "INSERT INTO visits"], true),
             (["POST /carts/ann", "POST /carts/bob", "POST /carts/eve"], false),
-            (["EVAL", "EVALSHA 01234567", "EVALSHA 01234567"], false),
-            (["INCR", "EVALSHA 01234567", "EVALSHA 01234567"], true),
         ] {
             let mut sweep = Sweep::new(None);
             for name in names {
