@@ -29,7 +29,6 @@ mod watch;
 
 pub use counts::{CallCount, Ends};
 pub use gate::{Fate, Gate, http_answer};
-pub use matching::ANY_SCRIPT;
 pub use nature::Nature;
 pub use point::{CallPoint, PointError, Prelude, Stage};
 pub use protocols::Opening;

@@ -5,11 +5,6 @@ use squawk_lexer::{TokenKind, tokenize};
 use crate::point::{CallPoint, Prelude};
 use crate::protocols::EXCHANGE;
 use crate::protocols::call::{Call, Text};
-use crate::protocols::reading::is_among;
-
-/// Stands for every command that runs a script. A driver may send one script whole or by its digest.
-pub const ANY_SCRIPT: &str = "EVAL*";
-const SCRIPT_COMMANDS: &str = "EVAL EVALSHA EVAL_RO EVALSHA_RO";
 
 impl CallPoint {
     /// Returns whether a call's name begins with the words of this point, in any case.
@@ -37,6 +32,7 @@ impl CallPoint {
         }
         match &call.text {
             _ if self.names(&call.name) => true,
+            _ if call.script_name.as_ref().is_some_and(|name| self.names(name)) => true,
             Text::Words(spellings) => spellings.iter().any(|spelling| self.names(spelling)),
             Text::Sql(_) if self.is_counted() && self.name.contains('?') => false,
             Text::Sql(text) => begins_statement(&self.name, text),
@@ -46,9 +42,6 @@ impl CallPoint {
 
 /// A star stands for one word, or for one segment of a route, as do the placeholders of web frameworks.
 fn fits(wanted: &str, word: &str) -> bool {
-    if wanted.eq_ignore_ascii_case(ANY_SCRIPT) {
-        return is_among(word, SCRIPT_COMMANDS);
-    }
     let is_any = |part: &str| part == "*" || wanted.starts_with('/') && part.starts_with(['{', '<', ':']);
     let mut segments = word.split('/');
     let is_next =

@@ -156,6 +156,7 @@ impl Tap {
             call: call.name.clone(),
             is_preparation: call.is_preparation,
             is_read: call.is_read,
+            script_name: call.script_name.clone(),
             is_one_way: call.due == Due::Nothing,
             is_uncertain: *is_exchange,
             ..Caught::default()

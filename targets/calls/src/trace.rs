@@ -20,6 +20,8 @@ pub struct Caught {
     pub is_preparation: bool,
     /// Whether it seems to change nothing.
     pub is_read: bool,
+    /// For a call of a script, a name that does not depend on how the script is sent.
+    pub script_name: Option<String>,
     /// Whether its protocol has no answer for it.
     pub is_one_way: bool,
     /// Whether the callee has only asked for it again, as with `NOSCRIPT`.

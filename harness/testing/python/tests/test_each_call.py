@@ -253,3 +253,15 @@ def test_each_script_is_tried_however_it_is_sent(bank):
     """)
     for name, result in bank.run().items():
         assert result == ("passed" if "set" in name else "failure"), bank.text.get(name)
+
+
+def test_one_script_does_not_stand_in_for_another(bank):
+    bank.tests("""
+        from bank import *
+        pytestmark = pytest.mark.stormglass("redis", strict=True)
+        def test_create(storm, db):
+            script = "return redis.call('incr', 'c')" if db.incr("runs") == 1 else "return 1"
+            with storm.each_call(): db.eval(script, 0)
+    """)
+    assert bank.run() == {"create": "failure"}
+    assert "only the first trial reached `before:call(EVAL* " in bank.text["create"]

@@ -19,13 +19,23 @@ pub(crate) struct Call {
     pub(crate) is_preparation: bool,
     /// Whether it seems to change nothing.
     pub(crate) is_read: bool,
+    /// For a call of a script, a name that does not depend on how the script is sent.
+    pub(crate) script_name: Option<String>,
 }
 
 impl Call {
     pub(super) fn new(name: impl Into<String>, start: usize, due: Due) -> Self {
         let name = name.into();
         let is_read = names_read(&name);
-        Call { name, text: Text::Words(Vec::new()), start, due, is_preparation: false, is_read }
+        Call {
+            name,
+            text: Text::Words(Vec::new()),
+            start,
+            due,
+            is_preparation: false,
+            is_read,
+            script_name: None,
+        }
     }
 
     pub(super) fn preparation(name: impl Into<String>, start: usize, due: Due) -> Self {

@@ -2,7 +2,7 @@
 
 use squawk_lexer::{TokenKind, tokenize};
 
-const READING_VERBS: &str = "select with table values fetch";
+const READING_VERBS: &str = "select with table values fetch describe desc explain";
 const WRITING_WORDS: &str = "insert update delete merge into";
 /// `FOR UPDATE` and `FOR NO KEY UPDATE` only lock.
 const BEFORE_LOCK: &str = "for key";
@@ -10,15 +10,16 @@ const KEYWORDS_BEFORE_PARENTHESIS: &str = "all and any array as between by case 
     from group having in index intersect join lateral like limit materialized not offset on or over row select some \
     then union using values when where";
 /// With the types that take a length.
-const HARMLESS_FUNCTIONS: &str = "abs age array_agg array_length avg bool_and bool_or cardinality cast ceil char \
-    char_length character coalesce concat concat_ws convert convert_tz count curdate current_database \
-    current_setting current_timestamp date date_add date_format date_part date_sub date_trunc decimal dense_rank \
-    extract floor format format_type generate_series greatest group_concat if ifnull json_agg json_array \
-    json_arrayagg json_build_array json_build_object json_extract json_object json_unquote jsonb_agg \
-    jsonb_build_array jsonb_build_object lag lead least left length lower max md5 min now nullif numeric position \
-    rand random rank replace right round row_number row_to_json split_part string_agg substr substring sum \
-    timestamp timezone to_char to_json to_jsonb to_regclass to_regtype to_timestamp to_tsquery to_tsvector trim \
-    unix_timestamp unnest upper utc_timestamp varchar varying";
+const HARMLESS_FUNCTIONS: &str = "abs against age avg bool_and bool_or cardinality cast ceil ceiling char \
+    char_length character coalesce concat concat_ws convert convert_tz count curdate date datediff day decimal \
+    decode dense_rank encode extract field find_in_set first_value floor format format_type from_unixtime \
+    generate_series greatest group_concat hex hour if ifnull instr isnull lag last_value lead least left length \
+    locate lower lpad ltrim match max md5 min minute mod month now nullif numeric percentile_cont plainto_tsquery \
+    position power rand random rank replace right round row_number row_to_json rpad rtrim similarity split_part sqrt \
+    stddev string_agg strpos substr substring sum time timestamp timestampdiff timezone trim trunc truncate \
+    unix_timestamp unnest upper utc_timestamp varchar variance varying websearch_to_tsquery week year";
+/// The families of built-in functions that are harmless too.
+const HARMLESS_PREFIXES: &str = "array_ current_ date_ json_ jsonb_ pg_get_ regexp_ st_ to_ ts_";
 
 /// `list` has its words between spaces. Their case does not matter.
 pub(crate) fn is_among(word: &str, list: &str) -> bool {
@@ -39,11 +40,13 @@ fn words(statement: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// `statement` has no values any more.
-pub(super) fn only_reads(statement: &str) -> bool {
-    let words = Vec::from_iter(words(statement));
-    let verb = words.iter().find(|word| **word != "(");
-    verb.is_none_or(|verb| is_among(verb, READING_VERBS)) && !(1..words.len()).any(|at| may_write(&words, at))
+pub(super) fn only_reads(statements: &str) -> bool {
+    let words = Vec::from_iter(words(statements));
+    words.split(|word| *word == ";").all(|words| {
+        let verb = words.iter().find(|word| **word != "(");
+        verb.is_none_or(|verb| is_among(verb, READING_VERBS))
+            && !(1..words.len()).any(|at| may_write(words, at))
+    })
 }
 
 fn may_write(words: &[&str], at: usize) -> bool {
@@ -51,14 +54,16 @@ fn may_write(words: &[&str], at: usize) -> bool {
     if is_among(word, WRITING_WORDS) {
         return !is_among(earlier, BEFORE_LOCK);
     }
-    let is_call =
-        words.get(at + 1) == Some(&"(") && word.starts_with(|it: char| it.is_alphabetic() || it == '_');
+    let is_name = word.starts_with(|it: char| it.is_alphabetic() || "_\"".contains(it));
     // An alias can list its columns.
     let is_alias = is_among(earlier, "as with recursive )");
-    is_call
-        && !is_alias
-        && !is_among(word, KEYWORDS_BEFORE_PARENTHESIS)
-        && !is_among(word, HARMLESS_FUNCTIONS)
+    let is_call = is_name && !is_alias && words.get(at + 1) == Some(&"(");
+    is_call && !is_among(word, KEYWORDS_BEFORE_PARENTHESIS) && !is_harmless(word)
+}
+
+fn is_harmless(function: &str) -> bool {
+    let function = function.to_ascii_lowercase();
+    is_among(&function, HARMLESS_FUNCTIONS) || HARMLESS_PREFIXES.split(' ').any(|it| function.starts_with(it))
 }
 
 #[cfg(test)]
@@ -71,7 +76,7 @@ mod tests {
             "SELECT count(*), max(a) FROM t WHERE b IN (?) AND NOT (c) FOR UPDATE",
             "WITH ranges (a) AS (SELECT a FROM pg_range) SELECT * FROM ranges",
             "(select a from t) union (select a from unnest(?) as u(a))",
-            "select now()",
+            "select now(), regexp_replace(\"update\", 'insert;', '') from t; DESCRIBE t;",
         ] {
             assert!(only_reads(statement), "{statement}");
         }
@@ -81,6 +86,7 @@ mod tests {
             "WITH gone AS (DELETE FROM t RETURNING a) SELECT a FROM gone",
             "SELECT a INTO copy FROM t",
             "CALL pay(?)",
+            "SELECT 1; SELECT \"pay\"(1) FROM t",
         ] {
             assert!(!only_reads(statement), "{statement}");
         }

@@ -2,8 +2,11 @@
 
 use std::collections::VecDeque;
 
+use sha1::{Digest, Sha1};
+
 use super::call::{Call, Due, Meaning, Piece, Text, Turns};
 use super::input::{Input, keep};
+use super::reading::is_among;
 use super::{Family, MAX_UNANSWERED, Protocol};
 
 /// Enough for a length, a command or a usual key.
@@ -22,6 +25,9 @@ const PREPARATIONS: [&str; 17] = [
     "HELLO", "AUTH", "CLIENT", "SELECT", "PING", "INFO", "ROLE", "READONLY", "ASKING", "CLUSTER", "COMMAND",
     "SENTINEL", "SCRIPT", "MULTI", "UNWATCH", "RESET", "QUIT",
 ];
+/// In a point, it stands for every command that runs a script. A driver may send one whole or by its digest.
+const ANY_SCRIPT: &str = "EVAL*";
+const WITH_WHOLE_SCRIPT: &str = "EVAL EVAL_RO";
 const SEND_AGAIN: [&str; 4] = ["NOSCRIPT", "MOVED ", "ASK ", "TRYAGAIN"];
 
 pub(super) fn begins(bytes: &[u8]) -> bool {
@@ -41,6 +47,8 @@ struct Frames {
     kind: u8,
     /// The beginnings of its first strings, or of its error.
     words: Vec<Vec<u8>>,
+    /// Has read the script of the current command, if that sends one whole.
+    script: Option<Sha1>,
 }
 
 impl Frames {
@@ -53,6 +61,12 @@ impl Frames {
 
     fn read_string(&mut self, input: &mut Input<'_>) -> bool {
         let piece = input.take(self.string_left);
+        if let [command] = &self.words[..]
+            && is_among(&String::from_utf8_lossy(command), WITH_WHOLE_SCRIPT)
+        {
+            let without_line_end = piece.len().min(self.string_left.saturating_sub(2));
+            self.script.get_or_insert_default().update(&piece[..without_line_end]);
+        }
         self.string_left -= piece.len();
         keep(&mut self.kept, piece, KEPT_BYTES);
         if self.string_left > 0 {
@@ -76,6 +90,7 @@ impl Frames {
             self.values_left = 1;
             self.kind = *kind;
             self.words.clear();
+            self.script = None;
             self.words.extend((*kind == b'-').then(|| text.to_vec()));
         }
         let length = || Some(str::from_utf8(text).ok()?.parse::<u32>().ok()? as usize);
@@ -153,8 +168,19 @@ impl Redis {
         Some(detail.map(|detail| format!("{command} {detail}")).unwrap_or(command))
     }
 
+    /// Returns the beginning of the digest of the script that the command with this name runs.
+    fn script_digits(&mut self, name: &str) -> Option<String> {
+        let Some(whole) = self.requests.script.take() else {
+            let (command, digits) = name.split_once(' ')?;
+            return command.starts_with("EVALSHA").then(|| digits.to_ascii_lowercase());
+        };
+        let digest = whole.finalize();
+        Some(digest.iter().take(DIGEST_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect())
+    }
+
     fn call(&mut self, start: usize) -> Option<Call> {
         let name = self.name()?;
+        let script_name = self.script_digits(&name).map(|digits| format!("{ANY_SCRIPT} {digits}"));
         let turn = self.turns.ask();
         let command = self.previous.as_str();
         if matches!(command, "EXEC" | "DISCARD" | "RESET") {
@@ -166,7 +192,7 @@ impl Redis {
         }
         let text = Text::Words(vec![String::from_utf8_lossy(&self.requests.words.join(&b' ')).into_owned()]);
         let is_preparation = PREPARATIONS.contains(&command);
-        let call = Call { text, is_preparation, ..Call::new(name, start, due) };
+        let call = Call { text, is_preparation, script_name, ..Call::new(name, start, due) };
         (self.commits.len() < MAX_UNANSWERED).then_some(call)
     }
 }

@@ -56,7 +56,7 @@ impl Statement {
             shape: statement::shape(&without_values),
             text: text[..text.floor_char_boundary(TEXT_BYTES)].into(),
             is_preparation: without_values.split(';').all(only_prepares),
-            is_read: without_values.split(';').all(reading::only_reads),
+            is_read: reading::only_reads(text),
         }
     }
 
@@ -120,7 +120,15 @@ impl Statements {
 
     pub(super) fn query(&mut self, statement: Statement, start: usize, due: Due) -> Call {
         let Statement { shape, text, is_preparation, is_read } = statement;
-        Call { name: self.in_context(shape), text: Text::Sql(text), start, due, is_preparation, is_read }
+        Call {
+            name: self.in_context(shape),
+            text: Text::Sql(text),
+            start,
+            due,
+            is_preparation,
+            is_read,
+            script_name: None,
+        }
     }
 
     /// Every transaction ends alike, so its last statement tells it from the others.

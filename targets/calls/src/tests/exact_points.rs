@@ -41,6 +41,9 @@ fn one_point_counts_scripts_however_they_are_sent() {
     let scripts = vec![(Caller, commands(&["EVAL first 0", "GET key", "EVALSHA 0123456789 0"]))];
     assert!(held("before:call(EVAL*)#2", &scripts).unwrap().contains("0123456789"));
     assert_eq!(held("before:call(EVAL)#2", &scripts), None);
+    // The digest of `first`.
+    assert!(held("before:call(EVAL* e0996a37)", &scripts).unwrap().contains("GET"));
+    assert!(!held("before:call(EVAL* 01234567)", &scripts).unwrap().contains("GET"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use calls::{ANY_SCRIPT, CallPoint, Caught, Nature, Stage};
+use calls::{CallPoint, Caught, Nature, Stage};
 
 use crate::faults::call_links::CallLinks;
 
@@ -46,12 +46,11 @@ pub(super) fn of(
             0 | 1 => ("", ""),
             _ => (links.role_of(&call.ends.caller), links.role_of(&call.ends.callee)),
         };
-        let name = call.lasting_name().to_owned();
+        let name = call.script_name.as_deref().unwrap_or(call.lasting_name()).to_owned();
         CallPoint { caller: caller.to_owned(), callee: callee.to_owned(), name, ..CallPoint::any() }
     };
     // The second trial usually finds the script loaded, and so lacks the call that was sent back.
     let calls = Vec::from_iter(calls.iter().filter(|call| !call.was_sent_back || !known.is_empty()));
-    let any_script = CallPoint { name: ANY_SCRIPT.to_owned(), ..CallPoint::any() };
     let bare = Vec::from_iter(calls.iter().map(|call| point_at(call)));
     let mut found =
         Found { names: bare.iter().map(|point| point.name.clone()).collect(), ..Found::default() };
@@ -74,10 +73,8 @@ pub(super) fn of(
             ));
         }
         let mut point = point.clone();
-        if any_script.names(&point.name) {
-            point.name.clone_from(&any_script.name);
-        } else if !known.is_empty() && !known.iter().any(|it| it.name == point.name) {
-            // A name that the first trial did not have may hold a value, and differ again in the next.
+        // A name that the first trial did not have may hold a value, and differ again in the next.
+        if !known.is_empty() && !known.iter().any(|it| it.name == point.name) {
             point.name.truncate(point.name.find(' ').unwrap_or(point.name.len()));
         }
         let counts = |other: &&CallPoint| {
