@@ -54,7 +54,7 @@ class Measurements(unittest.TestCase):
 
     def test_each_family_of_a_set_has_a_count(self):
         done = self.measure("development", "1")
-        self.assertIn("chain: found 8 of 8\nraft: found 8 of 8\n", done.stdout)
+        self.assertIn("chain: found 8 of 8\nmulti-paxos: found 8 of 8\n", done.stdout)
 
     def test_one_family_is_hunted_alone(self):
         done = self.measure("development/chain", "1")
