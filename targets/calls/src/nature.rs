@@ -1,16 +1,8 @@
 //! What a call seems to do. That orders the points of a request, and tells which unreached points matter.
 
 use crate::protocols::EXCHANGE;
-use crate::protocols::reading::is_among;
+use crate::protocols::reading::verb_of;
 use crate::trace::Caught;
-
-/// The first words of the calls that only read, in HTTP, MongoDB and Redis.
-const READS: &str = "GET HEAD find getMore count distinct listCollections listIndexes BITCOUNT BITFIELD_RO BITPOS \
-    DBSIZE DUMP EVAL_RO EVALSHA_RO EXISTS FCALL_RO GEODIST GEOPOS GEOSEARCH GETBIT GETRANGE HEXISTS HGET HGETALL \
-    HKEYS HLEN HMGET HRANDFIELD HSCAN HSTRLEN HVALS KEYS LINDEX LLEN LPOS LRANGE MGET OBJECT PFCOUNT PTTL SCAN SCARD \
-    SDIFF SINTER SISMEMBER SMEMBERS SMISMEMBER SORT_RO SRANDMEMBER SSCAN STRLEN SUNION TIME TTL TYPE WATCH XINFO \
-    XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYLEX ZRANGEBYSCORE ZRANK ZREVRANGE \
-    ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE";
 
 /// What a call does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,15 +15,6 @@ pub enum Nature {
     Write,
     /// Its bytes cannot be read.
     Unnamed,
-}
-
-pub(crate) fn verb_of(name: &str) -> &str {
-    name.split(' ').next().unwrap_or_default()
-}
-
-/// Returns whether a call with this name only reads. The name of an SQL statement is too short to tell.
-pub(crate) fn names_read(name: &str) -> bool {
-    is_among(verb_of(name), READS) || name == "CONFIG GET"
 }
 
 impl Caught {

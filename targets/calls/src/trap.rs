@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::counts::Ends;
 use crate::gate::Gate;
-use crate::nature::verb_of;
 use crate::point::{CallPoint, Stage};
 use crate::protocols::Family;
 use crate::protocols::call::{Call, Due};
+use crate::protocols::reading::verb_of;
 use crate::trace::Caught;
 
 /// The call that a step waits for.

@@ -4,7 +4,7 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::nature::names_read;
+use super::reading::names_read;
 
 /// A call, at the moment when its name is known. That is before the callee has all of it.
 #[derive(Clone)]

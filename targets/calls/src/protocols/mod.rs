@@ -10,10 +10,10 @@
 //! | `redis`, `postgres`, `mysql`, `mongodb`, `amqp`, `http`, `http2` | one protocol each |
 //! | `sql` | the statements of one connection |
 //! | `statement`, `route` | the name of a statement or a path, without its values |
-//! | `reading` | whether a statement only reads |
+//! | `reading` | whether a call only reads |
 //! | `input`, `frames` | lines, fields and messages that arrive in pieces |
 //!
-//! A new protocol needs a file here, a case in `recognize`, its reads in `nature.rs`, and rows in `ci/calls`.
+//! A new protocol needs a file here, a case in `recognize`, its reads in `reading.rs`, and rows in `ci/calls`.
 
 mod amqp;
 pub(crate) mod call;

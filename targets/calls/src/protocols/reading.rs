@@ -1,7 +1,14 @@
-//! Whether an SQL statement seems only to read. A function that is not known to be harmless may write.
+//! Whether a call seems only to read. An SQL function that is not known to be harmless may write.
 
 use squawk_lexer::{TokenKind, tokenize};
 
+/// The first words of the calls that only read, in HTTP, MongoDB and Redis.
+const READS: &str = "GET HEAD find getMore count distinct listCollections listIndexes BITCOUNT BITFIELD_RO BITPOS \
+    DBSIZE DUMP EVAL_RO EVALSHA_RO EXISTS FCALL_RO GEODIST GEOPOS GEOSEARCH GETBIT GETRANGE HEXISTS HGET HGETALL \
+    HKEYS HLEN HMGET HRANDFIELD HSCAN HSTRLEN HVALS KEYS LINDEX LLEN LPOS LRANGE MGET OBJECT PFCOUNT PTTL SCAN SCARD \
+    SDIFF SINTER SISMEMBER SMEMBERS SMISMEMBER SORT_RO SRANDMEMBER SSCAN STRLEN SUNION TIME TTL TYPE WATCH XINFO \
+    XLEN XPENDING XRANGE XREAD XREVRANGE ZCARD ZCOUNT ZMSCORE ZRANGE ZRANGEBYLEX ZRANGEBYSCORE ZRANK ZREVRANGE \
+    ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE";
 const READING_VERBS: &str = "select with table values fetch describe desc explain";
 const WRITING_WORDS: &str = "insert update delete merge into";
 /// `FOR UPDATE` and `FOR NO KEY UPDATE` only lock.
@@ -24,6 +31,15 @@ const HARMLESS_PREFIXES: &str = "array_ current_ date_ json_ jsonb_ pg_get_ rege
 /// `list` has its words between spaces. Their case does not matter.
 pub(crate) fn is_among(word: &str, list: &str) -> bool {
     list.split(' ').any(|known| known.eq_ignore_ascii_case(word))
+}
+
+pub(crate) fn verb_of(name: &str) -> &str {
+    name.split(' ').next().unwrap_or_default()
+}
+
+/// Returns whether a call with this name only reads. The name of an SQL statement is too short to tell.
+pub(super) fn names_read(name: &str) -> bool {
+    is_among(verb_of(name), READS) || name == "CONFIG GET"
 }
 
 /// Returns the words and signs of a statement, without its white space and comments.
