@@ -68,8 +68,8 @@ fn a_real_failure_is_shrunk_to_the_fault_that_causes_it() {
     dir.file("store.toml", PANICS_AT_RESTART);
     let step = |id: u64, class| json!({"id": id, "at_ms": 200 * id, "for_ms": 20, "fault": {"class": class, "aim": "one", "nodes": ["n1"]}});
     dir.file("steps.json", &schedule(&[step(0, "kill"), step(1, "pause")]));
-    // Each cut costs runs, so only the faults are left to cut.
-    let run = "run store.toml -n 1 -c 1 -r 1 -t 400ms --fail-on-log-errors --schedule steps.json";
+    // Each cut costs runs, so only the faults are left to cut. They wait for a write, with which this seed begins.
+    let run = "run store.toml -n 1 -c 1 -r 1 -t 400ms --seed 1 --fail-on-log-errors --schedule steps.json";
     let _ = execute(&dir, run).with_code(1);
 
     let case = execute(&dir, "shrink --jobs 4 --budget 1h --out case --json").with_code(0).json();
