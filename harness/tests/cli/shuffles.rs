@@ -141,12 +141,14 @@ fn a_single_message_waits_with_its_retries_while_others_of_its_type_pass() {
 fn drawn_moves_outlast_the_timers_of_the_program() {
     let dir = TestDir::new();
     // No move that goes by the failover lasts more than 320 ms.
-    for (deed, seed, least_ms) in [("reorder", 2, 400), ("kill", 11, 1000)] {
-        let _ = finish(dir.run(&format!("{} -f shuffle:{deed}=40ms --seed {seed}", calls(&dir))))
-            .without_violation();
-        let made = moves(&dir.history());
-        let length = |it: &Json| it["text"].as_str()?.rsplit(' ').nth(1)?.parse::<u64>().ok();
-        assert!(made.iter().any(|it| length(it) > Some(least_ms)), "{made:#?}");
+    for (deed, least_ms) in [("reorder", 400), ("kill", 1000), ("pause", 400)] {
+        let has_long_move = |seed| {
+            let flags = format!("{} -f shuffle:{deed}=40ms --seed {seed}", calls(&dir));
+            let _ = finish(dir.run(&flags)).without_violation();
+            let length = |it: &Json| it["text"].as_str()?.rsplit(' ').nth(1)?.parse::<u64>().ok();
+            moves(&dir.history()).iter().any(|it| length(it) > Some(least_ms))
+        };
+        assert!((1..=20).any(has_long_move), "{deed}");
     }
 }
 
@@ -190,4 +192,15 @@ fn a_blind_hunt_finds_a_race_and_its_case_repeats_with_written_moves() {
     confirm.current_dir(dir.path());
     let confirmed = finish(confirm).with_code(1);
     assert!(confirmed.stdout.contains("not fixed"), "{}", confirmed.stdout);
+}
+
+#[test]
+fn a_blind_hunt_finds_a_mistake_that_only_the_next_bare_majority_shows() {
+    let dir = TestDir::new();
+    let options = "--opt mistake=epoch-before-history --opt snapshot-every=100 -n 3";
+    let hunt = format!("hunt {} {options} --first --no-shrink --seed 1 --jobs 1", program("zab"));
+    let mut command = stormglass(hunt.split(' '));
+    command.args("--budget 1h --runs 300 --json --out".split(' ')).arg(dir.out());
+    let found = Running::start(command).end_within(5 * LIMIT).with_code(1).json();
+    assert_eq!(found["findings"][0]["faults"], json!(["shuffle"]), "{found:#}");
 }

@@ -15,20 +15,18 @@ use crate::faults::FaultClass;
 /// The random stream of the flags.
 const STREAM: u64 = 201;
 /// The range of failover times of a system in which none was measured, in seconds.
-const UNKNOWN_FAILOVERS: (f64, f64) = (0.2, 1.0);
+const UNKNOWN_FAILOVERS: (f64, f64) = (0.1, 1.0);
 const MIN_FAILOVER: f64 = 0.05;
-/// The share of the runs that get the usual number of nodes without a draw. More nodes cost more events.
-const USUAL_SIZE: f64 = 0.45;
+/// A quicker failover has followed closed connections, and says nothing about the timeouts. In seconds.
+const SHORT_TIMEOUTS: f64 = 0.3;
+/// The share of the runs that get the usual number of nodes. The largest cluster costs more events.
+const USUAL_SIZE: f64 = 0.7;
 /// The timeout for a target that asks for short ones, in seconds.
 const SHORT_TIMEOUT: f64 = 1.0;
 /// One run in this many also has planned changes, if the target has any.
 const CHANGES_ONE_IN: u32 = 3;
-/// A wide run has this many times the keys, so that they lie on many shards and damage is not overwritten.
-const WIDE: u32 = 3;
-const WIDE_ONE_IN: u32 = 8;
-/// A dense run has this many times the operations in the same time, which fills batches and windows.
-const DENSE: f64 = 3.0;
-const DENSE_ONE_IN: u32 = 16;
+/// A run has one of these multiples of the keys that its workload needs. With fewer, the next write hides damage.
+const WIDTHS: [u32; 5] = [1, 2, 2, 3, 4];
 
 /// Places the shuffles among the other runs, of which the first are `classics`. Returns how many others precede the
 /// run with this number, and whether that run is a shuffle.
@@ -75,7 +73,7 @@ impl Drawer<'_> {
         if self.is_free("nodes") {
             args.nodes = self.cluster_size(change.as_ref(), random);
         }
-        let keys = draw_keys(plan, random);
+        let keys = Keys::Exactly(plan.workload.needs().keys * WIDTHS.choose(random).unwrap_or(&1));
         args.opt.extend(self.options(plan, keys, random));
         self.size_shuffle(args, plan, failover, random);
         let classes = [FaultClass::Shuffle.name()].into_iter().chain(change.iter().map(Choice::name));
@@ -85,29 +83,28 @@ impl Drawer<'_> {
 
     fn cluster_size(&self, change: Option<&Choice>, random: &mut ChaCha8Rng) -> Option<usize> {
         let mut sizes = self.sizes();
-        if change.is_some() {
+        sizes.dedup();
+        match change {
             // A change of members needs a node to spare, and its majorities differ between even and odd sizes.
-            sizes.dedup();
-        } else if random.random_bool(USUAL_SIZE) {
-            return sizes.first().copied();
+            Some(_) => sizes.choose(random).copied(),
+            None if random.random_bool(USUAL_SIZE) => sizes.first().copied(),
+            None => sizes.last().copied(),
         }
-        sizes.choose(random).copied()
     }
 
     /// Draws the length and the load. Many requests would hide each other's loss, and cost the time of the moves.
     fn size_shuffle(&self, args: &mut RunArgs, plan: &Plan, failover: f64, random: &mut ChaCha8Rng) {
         let tuning = &self.menu.settings.tuning;
-        let density = if random.random_ratio(1, DENSE_ONE_IN) { DENSE } else { 1.0 };
         let per_failover = log_uniform(random, 1.5, 18.0);
         if self.is_free("time_limit") {
-            let operations = f64::from(plan.workload.needs().operations) * log_uniform(random, 1.0, 3.0);
-            let failovers = (operations / per_failover).clamp(8.0, 40.0);
+            let operations = f64::from(plan.workload.needs().operations) * log_uniform(random, 1.5, 4.5);
+            let failovers = (operations / per_failover).clamp(12.0, 60.0);
             args.time_limit = time((failover * failovers).min(self.longest));
         }
         if self.is_free("rate") {
             // In real time, a request costs nothing, and the load of the failovers is all that there is time for.
             let least = tuning.rates.as_ref().map_or(0, |rates| *rates.start());
-            args.rate = round(density * per_failover / failover).max(least.into());
+            args.rate = round(per_failover / failover).max(least.into());
         }
         let patience = log_uniform(random, 4.0, 10.0);
         if self.is_free("op_timeout") {
@@ -117,7 +114,7 @@ impl Drawer<'_> {
         if self.is_free("concurrency") {
             // Some are always free, while the others wait at a node that cannot answer.
             let nodes = args.nodes.unwrap_or(plan.nodes.len());
-            let waiting = density * per_failover * patience * random.random_range(0.3..1.0);
+            let waiting = per_failover * patience * random.random_range(0.3..1.0);
             let per_node = (waiting / nodes as f64).clamp(1.0, 8.0).ceil() as usize;
             args.concurrency = Concurrency::Clients((nodes * per_node) as u32);
         }
@@ -131,7 +128,9 @@ impl Drawer<'_> {
         let assumed = self.menu.settings.tuning.failover.map(|it| it.as_secs_f64());
         let measured = self.measured.failover_seconds.filter(|_| self.menu.has_primary());
         match measured.or(assumed) {
-            Some(seconds) => seconds.max(MIN_FAILOVER) * log_uniform(random, 0.7, 1.5),
+            Some(seconds) => {
+                log_uniform(random, 0.7 * seconds.max(MIN_FAILOVER), (1.5 * seconds).max(SHORT_TIMEOUTS))
+            }
             None => log_uniform(random, UNKNOWN_FAILOVERS.0, UNKNOWN_FAILOVERS.1),
         }
     }
@@ -148,12 +147,6 @@ impl Drawer<'_> {
         let change = *classes.choose(random)?.choose(random)?;
         random.random_ratio(1, CHANGES_ONE_IN).then(|| change.clone())
     }
-}
-
-fn draw_keys(plan: &Plan, random: &mut ChaCha8Rng) -> Keys {
-    let needed = plan.workload.needs().keys;
-    let width = if random.random_ratio(1, WIDE_ONE_IN) { WIDE } else { 1 };
-    Keys::Exactly(width * random.random_range(needed..=2 * needed))
 }
 
 fn entry(deeds: &[Deed], failover: f64) -> String {

@@ -20,6 +20,7 @@ pub(super) fn parse(deeds: Option<&str>, failover_ms: Option<u64>) -> Result<Shu
         may: deeds.into_iter().flat_map(|deeds| deeds.split('+')).map(named).collect::<Result<_, _>>()?,
         draws: true,
         themes: true,
+        quorums: true,
         ..Shuffle::default()
     })
 }

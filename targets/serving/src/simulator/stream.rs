@@ -42,6 +42,15 @@ impl Stream {
         None
     }
 
+    /// Returns the items in a random order.
+    pub(super) fn shuffled<T>(&mut self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+        let mut all = Vec::new();
+        for item in items {
+            all.insert(self.within(0..all.len() as u64 + 1) as usize, item);
+        }
+        all
+    }
+
     /// Returns a number above 0 and at most 1.
     pub(super) fn fraction(&mut self) -> f64 {
         ((self.bits() >> 11) + 1) as f64 / (1u64 << 53) as f64

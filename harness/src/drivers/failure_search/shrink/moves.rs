@@ -102,7 +102,8 @@ fn attempt(shrinker: &Shrinker<'_>, best: &mut Best, scenario: &Scenario) -> Res
     let moves = Vec::from_iter(made.map(|(_, made)| made.clone()));
     let name = plain_count(moves.len(), "move");
     let settings = scenario.shuffle().cloned().unwrap_or_default();
-    *scenario = scenario.with_shuffle(Shuffle { draws: false, themes: false, moves, ..settings });
+    *scenario =
+        scenario.with_shuffle(Shuffle { draws: false, themes: false, quorums: false, moves, ..settings });
     if let Some(better) = shrinker.accept(&name, tried)? {
         *best = better;
     }

@@ -175,6 +175,7 @@ impl Shuffler {
                 timers: &self.timers,
                 outgoing: &self.outgoing,
                 is_leaderless: self.standings.is_leaderless(),
+                leader: self.standings.leader(),
                 is_calm,
                 is_cut_off,
             };

@@ -8,9 +8,11 @@
 //! - as a stray reaction, most often if it is rare or changes something
 //! - as a nuisance, which is too small to stop the cluster
 //! - as the repetition of an earlier message
-//! - by the theme of the run, if it has one
+//! - by the theme of the run, which most runs have in place of the first three
 
+mod relay;
 mod theme;
+mod thinning;
 
 use super::patterns::{self, Aim, Length, Pattern, Reaction};
 use super::settings::{Deed, Move, Seat, Shuffle, Way};
@@ -40,10 +42,19 @@ pub(super) struct Occasion<'a> {
     /// The addressee and the type of each message that the step sends.
     pub(super) outgoing: &'a [(usize, Name)],
     pub(super) is_leaderless: bool,
+    /// The server that leads in the latest term.
+    pub(super) leader: Option<usize>,
     /// Whether no [disturbance](Policy::is_disturbance) is in force.
     pub(super) is_calm: bool,
     /// Whether the step's server is on the smaller side of a partition.
     pub(super) is_cut_off: bool,
+}
+
+impl Occasion<'_> {
+    /// Returns whether the step changes or passes on something. A timer that only sends is a heartbeat or a retry.
+    fn is_work(&self) -> bool {
+        self.steps.makes_progress(&self.step) || !self.outgoing.is_empty() && self.step.cause != Cause::Timer
+    }
 }
 
 /// What a run tends to do.
@@ -82,6 +93,7 @@ pub(super) struct Policy {
     stream: Stream,
     temper: Temper,
     theme: Option<Theme>,
+    repeats_beside_theme: bool,
     reactions: Vec<Reaction>,
     /// Replaces the first reaction when a server leads.
     with_leader: Option<Reaction>,
@@ -107,7 +119,8 @@ impl Policy {
             seed: stream.bits(),
             temper: Temper::draw(settings, &mut stream),
             stream,
-            theme: settings.themes.then(|| Theme::new(settings, seed)),
+            theme: settings.themes.then(|| Theme::new(settings, seed, servers)),
+            repeats_beside_theme: settings.quorums,
             reactions,
             with_leader,
             credit: 1,
@@ -125,10 +138,20 @@ impl Policy {
             self.reactions[0] = first;
         }
         let mut moves = self.theme.as_mut().map(|theme| theme.draw(occasion)).unwrap_or_default();
-        if self.theme.as_ref().is_some_and(|theme| theme.is_alone(occasion)) {
-            return moves;
-        }
+        let is_theme_alone = self.theme.as_ref().is_some_and(|theme| theme.is_alone(occasion));
         let rarity = 1.0 / (1.0 + occasion.step.recent);
+        if !is_theme_alone {
+            moves.extend(self.disturbances(occasion, rarity));
+        }
+        if (!is_theme_alone || self.repeats_beside_theme) && self.stream.chance(self.temper.repeats * rarity)
+        {
+            moves.extend(self.repetition(occasion));
+        }
+        moves
+    }
+
+    /// Returns the reaction and the nuisance that a step gets, if any.
+    fn disturbances(&mut self, occasion: &Occasion<'_>, rarity: f64) -> Vec<Move> {
         let makes_progress = occasion.steps.makes_progress(&occasion.step);
         let interest = if makes_progress { rarity.max(LEAST_INTEREST) } else { rarity * rarity };
         let reaction = self.reaction(occasion, rarity, interest);
@@ -142,16 +165,12 @@ impl Policy {
         if self.stream.chance(self.temper.nuisances * interest) {
             chosen.extend(patterns::nuisance(&self.may, &mut self.stream));
         }
-        moves.extend(chosen.into_iter().filter_map(|it| self.complete(it, occasion)));
-        if self.stream.chance(self.temper.repeats * rarity) {
-            moves.extend(self.repetition(occasion));
-        }
-        moves
+        chosen.into_iter().filter_map(|it| self.complete(it, occasion)).collect()
     }
 
     fn reaction(&mut self, occasion: &Occasion<'_>, rarity: f64, interest: f64) -> Option<Reaction> {
         let marks = occasion.steps.marks(&occasion.step);
-        if marks.iter().any(|mark| mark.is_commitment) {
+        if occasion.steps.commits(&occasion.step) {
             self.credit = self.temper.most_credit.min(self.credit + 1);
         }
         let is_bored = occasion.is_calm && occasion.now.saturating_sub(self.last_disturbed) > self.failover;
@@ -212,11 +231,7 @@ impl Policy {
     /// Returns the nodes of a move, and its peers.
     fn sides(&mut self, aim: Aim, step: &Step) -> (Vec<Seat>, Vec<Seat>) {
         let own = step.server;
-        // The other servers in a random order.
-        let mut others = Vec::new();
-        for server in (0..self.servers).filter(|server| *server != own) {
-            others.insert(self.stream.within(0..others.len() as u64 + 1) as usize, server);
-        }
+        let others = self.stream.shuffled((0..self.servers).filter(|server| *server != own));
         let rank = |server: usize| others.iter().position(|other| *other == server).map_or(0, |at| at + 1);
         let anyone = self.stream.within(0..self.servers as u64) as usize;
         let is_node = |server: usize| match (aim, step.cause) {
@@ -260,6 +275,10 @@ impl Policy {
         let sent = self.stream.pick(&all[..newest])?;
         Some(repeat(occasion, sent))
     }
+}
+
+fn allowed(deeds: &[Deed], may: &[Deed]) -> Vec<Deed> {
+    deeds.iter().copied().filter(|deed| may.contains(deed)).collect()
 }
 
 fn repeat(occasion: &Occasion<'_>, sent: Sent) -> Move {

@@ -33,6 +33,9 @@ pub struct Shuffle {
     /// Whether the drawn moves can go by timers. A schedule of 0.4.0 lacks it, and so draws the moves that it had.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub themes: bool,
+    /// Whether the themes include those with bare quorums. A schedule of 0.5.0 lacks it, for the same reason.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub quorums: bool,
     /// The written moves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<Move>,

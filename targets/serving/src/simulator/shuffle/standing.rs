@@ -31,6 +31,14 @@ impl Standings {
         !self.has_leaders && self.seen.iter().any(Option::is_some)
     }
 
+    /// Returns the server that leads in the latest term.
+    pub(super) fn leader(&self) -> Option<usize> {
+        let term_if_leading =
+            |server: usize| self.seen[server].filter(|(_, leads)| *leads).map(|(it, _)| it.term);
+        let leaders = (0..self.seen.len()).filter(|server| term_if_leading(*server).is_some());
+        leaders.max_by_key(|server| term_if_leading(*server))
+    }
+
     /// Returns whether the server leads, or else no server has ever led.
     pub(super) fn may_serve(&self, server: usize) -> bool {
         !self.has_leaders || self.seen[server].is_some_and(|(_, leads)| leads)

@@ -270,6 +270,16 @@ impl Steps {
         self.kinds[step.kind].makes_progress
     }
 
+    /// Returns whether the step makes a [commitment](Mark::is_commitment).
+    pub(super) fn commits(&self, step: &Step) -> bool {
+        self.marks(step).iter().any(|mark| mark.is_commitment)
+    }
+
+    /// Returns how many steps of this kind all servers have taken, including this one.
+    pub(super) fn total(&self, step: &Step) -> u32 {
+        self.kinds[step.kind].tallies.iter().fold(0, |sum, tally| sum.saturating_add(tally.count))
+    }
+
     /// Returns whether the step sends something while earlier writes are not durable yet.
     pub(super) fn hurries(&self, step: &Step) -> bool {
         self.kinds[step.kind].hurries

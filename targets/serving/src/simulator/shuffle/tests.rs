@@ -13,6 +13,7 @@ fn settings(may: &[Deed]) -> Shuffle {
         latency_us: 5000,
         draws: true,
         themes: true,
+        quorums: true,
         ..Shuffle::default()
     }
 }
@@ -28,6 +29,7 @@ fn perform(settings: &Shuffle, seed: u64) -> (Vec<(usize, Fate)>, Vec<Move>) {
         shuffler.expire(now);
         shuffler.note_cause(Cause::Message((server + 2) % SERVERS, name));
         shuffler.note_effect(Effect::Sends(name));
+        (1..SERVERS).for_each(|distance| shuffler.note_addressee((server + distance) % SERVERS, name));
         if step % 7 == 0 {
             shuffler.note_effect(Effect::Commits);
         }
@@ -79,4 +81,30 @@ fn a_deed_has_the_same_name_in_flags_and_in_schedules() {
         assert_eq!(deed.name(), name);
         assert_eq!(serde_json::json!(deed), name);
     }
+}
+
+#[test]
+fn stored_schedules_of_earlier_releases_draw_the_moves_that_they_had() {
+    let digest = |themes| {
+        let stored = Shuffle { themes, quorums: false, ..settings(&Deed::NAMED.map(|(_, deed)| deed)) };
+        let moves = Vec::from_iter((0..20).map(|seed| perform(&stored, seed).1));
+        crate::simulator::stream::Digest::of(format!("{moves:?}"))
+    };
+    assert_eq!([digest(false), digest(true)], [0xebb0_362e_2b52_21db, 0x5ae9_9aa8_612f_1cbe]);
+}
+
+#[test]
+fn a_relay_cuts_off_another_minority_each_time_and_a_thinned_broadcast_reaches_a_peer() {
+    let runs = |may: &[Deed]| Vec::from_iter((0..40).map(|seed| perform(&settings(may), seed).1));
+    let is_relay = |moves: &Vec<Move>| {
+        let has_minorities = moves.iter().all(|made| made.alone && made.nodes.len() == 1);
+        let moves_on = |pair: &[Move]| pair[0].for_us == 1 || pair[0].nodes != pair[1].nodes;
+        moves.len() > 5 && has_minorities && moves.windows(2).all(moves_on)
+    };
+    assert!(runs(&[Deed::Cut]).iter().any(is_relay));
+    let is_thinned = |moves: &Vec<Move>| {
+        let is_one_message = |made: &&Move| made.for_us == 1 && made.way == Way::Out && made.peers.len() == 1;
+        moves.iter().filter(is_one_message).count() > 250
+    };
+    assert!(runs(&[Deed::Lose]).iter().any(is_thinned));
 }

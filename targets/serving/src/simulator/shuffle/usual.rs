@@ -4,11 +4,11 @@ use super::settings::{Deed, Shuffle};
 use crate::simulator::heap::Micros;
 use crate::simulator::stream::Stream;
 
-/// The longest usual delays, in thousandths of a failover.
-const LATENCIES: [u64; 6] = [0, 3, 10, 30, 100, 300];
-const FSYNCS: [u64; 6] = [0, 10, 30, 100, 300, 300];
-const REQUESTS: [u64; 5] = [0, 0, 0, 2000, 2000];
-const LOSS_PERCENTS: [u8; 5] = [0, 0, 0, 10, 25];
+/// The longest usual delays, in thousandths of a failover. Long ones are rare, because little then gets done.
+const LATENCIES: [u64; 6] = [0, 3, 10, 30, 30, 100];
+const FSYNCS: [u64; 7] = [0, 10, 10, 30, 30, 100, 300];
+const REQUESTS: [u64; 5] = [0, 0, 0, 0, 2000];
+const LOSS_PERCENTS: [u8; 7] = [0, 0, 0, 0, 0, 10, 25];
 /// The slowest link takes this many doublings longer than the fastest.
 const SPREAD: u64 = 4;
 /// Where links reorder, one message in this many takes up to this many times the usual delay.
