@@ -87,7 +87,7 @@ impl Drawn {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Style {
+pub(super) enum Style {
     /// With the length of its fault in failovers, if that must outlast one.
     Classic(Option<f64>),
     /// A classic run with many short faults.
@@ -389,7 +389,7 @@ impl Drawer<'_> {
     }
 
     /// Draws the durations, the clients and the rate, on the scales that were measured.
-    fn size(
+    pub(super) fn size(
         &self,
         scenario: &mut Scenario,
         plan: &Plan,

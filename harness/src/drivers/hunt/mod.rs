@@ -7,6 +7,7 @@
 //! | `classics` | the runs that come before the drawn ones |
 //! | `shuffles` | the runs that decide about single events |
 //! | `trials` | the runs that test many faults in turn on one cluster |
+//! | `handovers` | the runs that replace the primary of a real cluster again and again |
 //! | `points` | the runs with faults at file operations |
 //! | `own_code` | the runs for a service or a client library |
 //! | `scenario_runs` | the runs for a service's own requests |
@@ -24,8 +25,8 @@
 //!
 //! # How to add
 //!
-//! - **Value that a hunt draws.** `draw.rs`; `shuffles.rs` and `trials.rs` beside it for the runs with a shuffle or
-//!   with trials. Add no run that stages one known bug, and tune only on `ci/mistakes/development/`. If one target
+//! - **Value that a hunt draws.** `draw.rs`; `shuffles.rs`, `trials.rs` and `handovers.rs` beside it for their
+//!   runs. Add no run that stages one known bug, and tune only on `ci/mistakes/development/`. If one target
 //!   needs another value, `Tuning` in `targets/src/adapter/hunting.rs`.
 //! - **Theme of a hunt of users' own code.** `Theme` in `own_code/mod.rs`, and a file beside it. Tune only on
 //!   `ci/bugs/development/`.
@@ -40,6 +41,7 @@ mod draw;
 pub(crate) mod file;
 mod findings;
 mod folder;
+mod handovers;
 mod issue;
 mod lanes;
 mod machine;

@@ -72,6 +72,8 @@ struct Searcher<'h, 'a> {
     draws: bool,
     classics: Vec<Classic>,
     appeal: Appeal,
+    /// Whether the last drawn run was the turn of one with handovers.
+    had_handovers: bool,
     usage: Usage,
     last_start: Instant,
     lanes: Lanes,
@@ -175,6 +177,7 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
         draws,
         classics,
         appeal: Appeal::default(),
+        had_handovers: false,
         usage: Usage::start(),
         last_start: Instant::now(),
         lanes: Lanes::default(),

@@ -49,7 +49,7 @@ const BRIEF_PART: u64 = 3;
 /// The operations per second of such a run on a cluster. More would leave room for fewer clusters.
 const COVERING_RATE: f64 = 100.0;
 /// In seconds: the load before the first trial, which gives faults something to lose.
-const LEAD: f64 = 1.0;
+pub(super) const LEAD: f64 = 1.0;
 /// In seconds: how long a trial waits for a failover whose time is not known.
 const UNKNOWN_FAILOVER_WAIT: f64 = 40.0;
 /// A schedule of this length and interval supplies the faults, with their nodes and amounts.
@@ -62,7 +62,7 @@ fn suits_a_trial(choice: &Choice) -> bool {
     choice.settings.length_ms.is_none() && choice.is_standard() && choice.class().is_some_and(is_listed)
 }
 
-fn ms(seconds: f64) -> u64 {
+pub(super) fn ms(seconds: f64) -> u64 {
     time(seconds).as_millis() as u64
 }
 

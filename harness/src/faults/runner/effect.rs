@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{FaultRunner, selection};
 use crate::faults::schedule::EFFECT_PATIENCE;
-use crate::faults::{Fault, FaultClass, NodeSelector, Step};
+use crate::faults::{Fault, FaultClass, NodeSelector, PartitionKind, Step};
 
 /// A status request costs some servers a connection, so this is slower than the poll of a trigger.
 const STATUS_INTERVAL: Duration = Duration::from_millis(50);
@@ -20,10 +20,16 @@ impl FaultRunner {
     /// Returns the primaries that must be replaced before the step's fault has had its effect.
     pub(super) async fn primaries_to_replace(&self, step: &Step) -> Vec<String> {
         let can_fail_over = self.cluster.adapter().about().elects_primary;
-        match step.effect_within_ms.is_some() && can_fail_over && removes_primary(&step.fault) {
-            true => selection::primaries(&self.cluster).await,
-            false => Vec::new(),
+        if step.effect_within_ms.is_none() || !can_fail_over || !removes_primary(&step.fault) {
+            return Vec::new();
         }
+        let mut primaries = selection::primaries(&self.cluster).await;
+        if step.fault.class() == FaultClass::Partition && step.fault.kind() != PartitionKind::Primaries.name()
+        {
+            // A minority forms around the first of them. Another that still claims the role may keep it.
+            primaries.truncate(1);
+        }
+        primaries
     }
 
     /// Waits until another node than `replaced` is primary, and then until a new operation succeeds.

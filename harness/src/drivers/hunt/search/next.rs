@@ -89,6 +89,13 @@ impl Searcher<'_, '_> {
         if is_shuffle_due && let Some(drawn) = drawer.shuffled(seed) {
             return Some((Purpose::Search, drawn));
         }
+        // They take turns with the other drawn runs, and come first.
+        self.had_handovers = !self.had_handovers && classic >= self.classics.len();
+        if self.had_handovers
+            && let Some(drawn) = drawer.with_handovers(seed, &self.appeal)
+        {
+            return Some((Purpose::Search, drawn));
+        }
         Some(self.usual_run(seed, classic, &drawer))
     }
 
