@@ -11,6 +11,11 @@ use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, P
 
 pub(super) const POWER_FAILURE: &str = "lose-unsynced";
 
+/// The length of a fault whose run decides how long it lasts.
+pub(super) const ANY_LENGTH: u64 = u64::MAX;
+/// The length of a fault that a run takes as its entry spells it.
+pub(super) const OWN_LENGTH: u64 = 0;
+
 /// What the word `default` stands for. Clocks, disk errors and limits are left out, because many correct systems
 /// assume leases or stop on purpose.
 const DEFAULT: &str = "partition,kill,pause,network,slow,terminate,crash-loop,disk:lose-unsynced,disk:torn,\
@@ -178,6 +183,11 @@ impl Choice {
             FaultSpec::OnNodes(spec) => spec.aim,
             _ => None,
         }
+    }
+
+    /// Returns whether the target promises to survive it for this long.
+    pub(super) fn is_promised_for(&self, length_ms: u64) -> bool {
+        self.is_promised && self.settings.length_ms.is_none_or(|promised| length_ms <= promised)
     }
 
     /// Returns whether the choice may leave its nodes open.

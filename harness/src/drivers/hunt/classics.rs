@@ -2,7 +2,7 @@
 
 use workloads::Capability;
 
-use super::choice::{Choice, POWER_FAILURE, on_nodes};
+use super::choice::{Choice, OWN_LENGTH, POWER_FAILURE, on_nodes};
 use super::menu::Menu;
 use super::roles;
 use crate::faults::kinds::network::RESET;
@@ -94,7 +94,8 @@ pub(super) fn of_one_fault(menu: &Menu) -> Vec<Classic> {
     let power_failure = on_nodes(FaultClass::Disk, Some(POWER_FAILURE), Some(NodeSelector::All));
     let crash_loop = on_nodes(FaultClass::CrashLoop, None, Some(NodeSelector::Majority));
     let set = surest_workload(menu);
-    let promised = |workload, spec: &FaultSpec| Some(Classic::new(workload, Some(menu.promised(spec)?)));
+    let promised =
+        |workload, spec: &FaultSpec| Some(Classic::new(workload, Some(menu.promised_for(spec, OWN_LENGTH)?)));
     let mut all = kills_of_roles(menu, set);
     all.extend(promised(0, &isolation(menu)));
     all.extend(reset(menu));
@@ -111,7 +112,7 @@ pub(super) fn of_one_fault(menu: &Menu) -> Vec<Classic> {
 }
 
 fn reset(menu: &Menu) -> Option<Classic> {
-    let fault = menu.promised(&on_nodes(FaultClass::Network, Some(RESET), None))?;
+    let fault = menu.promised_for(&on_nodes(FaultClass::Network, Some(RESET), None), OWN_LENGTH)?;
     Some(Classic::new(0, Some(fault)))
 }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use targets::internal::Role;
+
 use super::appeal::Appeal;
 use super::choice::on_nodes;
 use super::draw::{Drawer, Drawn};
@@ -77,24 +79,22 @@ impl Drawer<'_> {
 
     /// Returns a run in which the system loses its primary, or else any node, if it promises to survive that.
     fn failover(&self, seed: u64, length: Duration) -> Option<Drawn> {
+        let length_ms = length.as_millis() as u64;
+        let is_promised = |spec| self.menu.promised_for(&spec, length_ms).is_some();
         let fault = match self.menu.has_primary() {
-            true if self.menu.promised(&FaultSpec::Partition(PartitionKind::Primaries)).is_some() => {
+            _ if self.may_lose_spared_node() => return None,
+            true if is_promised(FaultSpec::Partition(PartitionKind::Primaries)) => {
                 Fault::Partition { kind: "primaries".to_owned(), grudge: None }
             }
             // A service without a primary has no failover to measure.
             false if self.menu.has_parts() => return None,
-            false
-                if self
-                    .menu
-                    .promised(&on_nodes(FaultClass::Kill, None, Some(NodeSelector::One)))
-                    .is_some() =>
-            {
+            false if is_promised(on_nodes(FaultClass::Kill, None, Some(NodeSelector::One))) => {
                 Fault::Kill { aim: NodeSelector::One, nodes: Some(self.menu.plan().nodes[..1].to_vec()) }
             }
             _ => return None,
         };
         let mut drawn = self.calm(seed);
-        let step = Step::new(0, MARGIN.as_millis() as u64, length.as_millis() as u64, fault);
+        let step = Step::new(0, MARGIN.as_millis() as u64, length_ms, fault);
         drawn.scenario = drawn.scenario.with_steps(vec![step]);
         drawn.scenario.args.time_limit = length + 2 * MARGIN;
         if !self.args.given.contains("rate") {
@@ -103,11 +103,55 @@ impl Drawer<'_> {
         drawn.scenario.plan().ok().filter(|plan| plan.nodes.len() > 1).map(|_| drawn)
     }
 
-    /// Returns the same with a long fault, if the short one showed no failover and the budget has room.
+    /// Returns whether the fault of such a run could hit a node that must get none.
+    fn may_lose_spared_node(&self) -> bool {
+        let spared = &self.base.args.spare;
+        let has_spared =
+            |role: &Role| role.is_spared || spared.iter().any(|name| *name == role.name || role.has(name));
+        match self.menu.has_parts() {
+            true => {
+                self.menu.plan().target.roles().iter().any(|role| role.elects_primary && has_spared(role))
+            }
+            false => !spared.is_empty(),
+        }
+    }
+
+    /// Returns such a run with a long fault, if the short one showed no failover and the budget has room.
     pub(super) fn slow_failover(&self, seed: u64) -> Option<Drawn> {
         let length = LONG_FAULT.min(Duration::from_secs(self.longest as u64));
         let is_needed =
             self.measured.failover_seconds.is_none() && self.menu.plan().target.about().elects_primary;
         self.failover(seed, length).filter(|_| is_needed && length > 2 * SHORT_FAULT)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use results::internal::Measured;
+
+    use super::*;
+    use crate::drivers::hunt::choice::Choice;
+    use crate::drivers::hunt::menu::tests::prepared;
+
+    #[test]
+    fn a_failover_is_measured_only_with_a_fault_that_is_allowed() {
+        for (flags, promises, is_measured) in [
+            ("raft-kv", "partition", true),
+            ("raft-kv", "partition/for=4s", true),
+            ("raft-kv", "partition/for=100ms", false),
+            ("raft-kv --spare n1", "partition", false),
+            ("quorum-kv", "kill", true),
+            ("quorum-kv", "kill=1s", false),
+            ("quorum-kv --spare n1", "kill", false),
+        ] {
+            let (args, base, menu) = &mut prepared(flags);
+            menu.faults = Choice::expand(promises).unwrap();
+            let measured = Measured::default();
+            let drawer =
+                Drawer { args, base, menu, measured, speeds: BTreeMap::new(), longest: 20.0, room: 20.0 };
+            assert_eq!(drawer.quick_failover(1).is_some(), is_measured, "{flags}: {promises}");
+        }
     }
 }

@@ -8,7 +8,9 @@ use serving::internal::shuffle::Deed;
 use targets::adapter::HuntSettings;
 use targets::internal::Role;
 
-use super::choice::{Choice, FOR_CLIENT_LIBRARIES, FOR_CLIENT_PROGRAMS, Varieties, on_nodes};
+use super::choice::{
+    ANY_LENGTH, Choice, FOR_CLIENT_LIBRARIES, FOR_CLIENT_PROGRAMS, OWN_LENGTH, Varieties, on_nodes,
+};
 use crate::drivers::failure_search::activity::role_row;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
@@ -151,7 +153,8 @@ impl Menu {
     /// Returns whether the target promises to survive the end of a client program.
     pub(super) fn may_kill_clients(&self) -> bool {
         let is_named = |it: &Choice| matches!(&it.spec, FaultSpec::Named(named) if matches!(named.fault, Fault::KillClient(_)));
-        self.faults.iter().any(is_named) || self.promised(&on_nodes(FaultClass::Kill, None, None)).is_some()
+        let kill = on_nodes(FaultClass::Kill, None, None);
+        self.faults.iter().any(is_named) || self.promised_for(&kill, OWN_LENGTH).is_some()
     }
 
     /// Returns the values of `vary` that a run can draw, each as `name=value`.
@@ -321,10 +324,17 @@ impl Menu {
         self.faults.iter().filter(|it| it.is_promised && matches!(it.spec, FaultSpec::Named(_)))
     }
 
-    /// Returns the choice for a fault, if the target promises to survive it on the selected nodes or on any.
+    /// Returns the choice for a fault, if the target promises to survive it however long it lasts.
     pub(super) fn promised(&self, wanted: &FaultSpec) -> Option<Choice> {
+        self.promised_for(wanted, ANY_LENGTH)
+    }
+
+    /// Returns the choice for a fault, if the target promises to survive this length on the selected nodes or on any.
+    pub(super) fn promised_for(&self, wanted: &FaultSpec, length_ms: u64) -> Option<Choice> {
         let find = |spec: &FaultSpec| {
-            self.faults.iter().find(|it| it.is_promised && it.place.is_none() && it.spec == *spec)
+            self.faults
+                .iter()
+                .find(|it| it.is_promised_for(length_ms) && it.place.is_none() && it.spec == *spec)
         };
         find(wanted).cloned().or_else(|| {
             let FaultSpec::OnNodes(aimed) = wanted else { return None };

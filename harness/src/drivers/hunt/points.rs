@@ -108,7 +108,7 @@ fn cost(seen: &Sighting) -> f64 {
 }
 
 fn has_points(drawer: &Drawer<'_>) -> bool {
-    let is_free = ["when", "at_elections", "time_limit"].iter().all(|flag| drawer.is_free(flag));
+    let is_free = ["when", "at_elections", "time_limit", "spare"].iter().all(|flag| drawer.is_free(flag));
     is_free && drawer.menu.tests_files() && !drawer.base.repeats_exactly()
 }
 

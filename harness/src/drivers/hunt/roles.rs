@@ -5,7 +5,7 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use targets::internal::Role;
 
-use super::choice::{Choice, on_nodes};
+use super::choice::{Choice, OWN_LENGTH, on_nodes};
 use super::menu::Menu;
 use crate::faults::{FaultClass, FaultSpec, PartitionKind};
 
@@ -15,7 +15,9 @@ const SHARE_WITH_ROLE: f64 = 0.75;
 /// Returns a kill of each role. Those that clients do not talk to come first, because no answer shows their mistakes,
 /// and the user's own code comes before the systems that it uses.
 pub(super) fn kills(menu: &Menu) -> Vec<Choice> {
-    let Some(kill) = menu.promised(&on_nodes(FaultClass::Kill, None, None)) else { return Vec::new() };
+    let Some(kill) = menu.promised_for(&on_nodes(FaultClass::Kill, None, None), OWN_LENGTH) else {
+        return Vec::new();
+    };
     let serving = menu.plan().target.roles().first().map(|role| &role.name);
     let mut roles = Vec::from_iter(&menu.roles);
     roles.sort_by_key(|role| (!role.is_own, Some(&role.name) == serving));

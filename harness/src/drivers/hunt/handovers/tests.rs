@@ -47,9 +47,11 @@ fn a_target_gets_only_what_it_promises() {
         assert!(!runs.is_empty());
         assert!(steps(&runs).all(|step| step.fault.class() == FaultClass::Partition));
     }
-    let mut no_partitions = prepared_as_given("raft-kv");
-    no_partitions.2.faults = Choice::expand("kill").unwrap();
-    assert!(runs(&no_partitions).is_empty());
+    for promises in ["kill", "partition/for=100ms,pause"] {
+        let mut hunt = prepared_as_given("raft-kv");
+        hunt.2.faults = Choice::expand(promises).unwrap();
+        assert!(runs(&hunt).is_empty(), "{promises}");
+    }
 }
 
 #[test]

@@ -38,6 +38,8 @@ fn a_shuffle_makes_only_the_moves_that_are_promised_on_any_nodes() {
     assert_eq!(menu.deeds.len(), Deed::NAMED.len());
     menu.faults = Choice::expand("network:stall,pause,kill@minority,partition:one").unwrap();
     assert_eq!(menu.promised_deeds(), [Deed::Hold, Deed::Pause]);
+    menu.faults = Choice::expand("network:stall,pause=100ms,partition/for=100ms").unwrap();
+    assert_eq!(menu.promised_deeds(), [Deed::Hold]);
     for flags in ["-f pause", "--max-faults 1", "--fault-interval 1s"] {
         assert_eq!(prepared(&format!("raft-kv {flags}")).2.deeds, [], "{flags}");
     }

@@ -3,7 +3,7 @@
 use network::{CLIENTS, Partition};
 use rand_chacha::ChaCha8Rng;
 
-use crate::drivers::hunt::choice::Choice;
+use crate::drivers::hunt::choice::{ANY_LENGTH, Choice};
 use crate::drivers::hunt::menu::Menu;
 use crate::faults::place::Place;
 use crate::faults::spec::CUSTOM;
@@ -86,8 +86,8 @@ impl Part {
             FaultSpec::Named(named) => named.fault.class() == class && named.fault.is_on_nodes(),
             _ => false,
         };
-        let choice =
-            menu.faults.iter().filter(is_kind).find(|it| it.is_promised && self.is_within(it, aim))?;
+        let is_promised = |it: &&Choice| it.is_promised_for(ANY_LENGTH) && self.is_within(it, aim);
+        let choice = menu.faults.iter().filter(is_kind).find(is_promised)?;
         let has_policy = self.nodes.iter().all(|node| !menu.plan().target.restart_policies(node).is_empty());
         let nodes = aim.draw(&self.nodes, random);
         let fault = match (&choice.spec, class) {

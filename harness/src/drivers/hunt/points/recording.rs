@@ -51,15 +51,15 @@ impl Recording {
             scenario.args.rate = self.rate;
         }
         let nodes = scenario.plan().ok()?.nodes;
-        let crashes = [None, Some(POWER_FAILURE)].map(|variety| crash(variety, NodeSelector::One));
-        let spec = crashes.iter().find(|spec| drawer.menu.promised(spec).is_some())?;
-        let fault = spec.draw(&nodes, 0, &[], random);
-        let (step, length) = match nodes.len() {
+        let (at_ms, for_ms, length) = match nodes.len() {
             // An early crash leaves the files the most time to grow.
-            1 => (Step::new(0, 0, 1, fault), LENGTH),
+            1 => (0, 1, LENGTH),
             // The server must have something to catch up on.
-            _ => (Step::new(0, ms(CATCH_UP), ms(CATCH_UP), fault), 3.0 * CATCH_UP + PAUSE),
+            _ => (ms(CATCH_UP), ms(CATCH_UP), 3.0 * CATCH_UP + PAUSE),
         };
+        let crashes = [None, Some(POWER_FAILURE)].map(|variety| crash(variety, NodeSelector::One));
+        let spec = crashes.iter().find(|spec| drawer.menu.promised_for(spec, for_ms).is_some())?;
+        let step = Step::new(0, at_ms, for_ms, spec.draw(&nodes, 0, &[], random));
         scenario.args.time_limit = Duration::from_millis(ms(length));
         let after = Some(Trigger::File("after:write".parse().ok()?));
         Some(scenario.with_steps(vec![Step { after, within_ms: Some(ms(CATCH_UP)), ..step }]))

@@ -80,12 +80,15 @@ pub(super) fn step_at(
         true => &[NodeSelector::All, NodeSelector::All, NodeSelector::Primaries, NodeSelector::One],
         false => &[NodeSelector::All, NodeSelector::One],
     };
+    let failover = drawer.measured.failover_seconds.unwrap_or(1.0);
+    let lasts = if nodes.len() == 1 { 0.0 } else { (1.5 * failover).clamp(1.0, MAX_WAIT) };
+    let for_ms = ms(lasts).max(1);
     let mut specs = Vec::new();
     for (variety, promise) in faults.into_iter().flatten() {
         // A restart and the healing of a failed call kill servers too.
         let kills = point.since != Since::Now || variety == Some(FAIL_CALL);
         let is_promised = |aim: &&NodeSelector| {
-            let promises = |variety| menu.promised(&crash(variety, **aim)).is_some();
+            let promises = |variety| menu.promised_for(&crash(variety, **aim), for_ms).is_some();
             promises(promise) && (!kills || promises(None) || promises(Some(POWER_FAILURE)))
         };
         let promised = Vec::from_iter(aims.iter().filter(is_promised));
@@ -95,10 +98,8 @@ pub(super) fn step_at(
     let reachable = if point.since == Since::Now { seen.calls * USUAL_WAIT } else { seen.calls };
     let most = reachable.clamp(1.0, MAX_OCCURRENCE) as u32;
     let occurrence = if tries < 2 { most.min(tries as u32 + 1) } else { random.random_range(1..=most) };
-    let failover = drawer.measured.failover_seconds.unwrap_or(1.0);
-    let lasts = if nodes.len() == 1 { 0.0 } else { (1.5 * failover).clamp(1.0, MAX_WAIT) };
     // A call that was seen once may never come again, and the other points are waiting for their first try.
     let wait = longest_wait(seen, occurrence).min(if tries == 0 { FIRST_WAIT } else { MAX_WAIT });
     let after = Some(Trigger::File(FilePoint { occurrence, ..point.clone() }));
-    Some(Step { after, within_ms: Some(ms(wait)), ..Step::new(0, 0, ms(lasts).max(1), fault) })
+    Some(Step { after, within_ms: Some(ms(wait)), ..Step::new(0, 0, for_ms, fault) })
 }
