@@ -55,7 +55,8 @@ impl Classic {
 
 /// Returns the partition that most often shows a failure.
 pub(super) fn isolation(menu: &Menu) -> FaultSpec {
-    FaultSpec::Partition(if menu.has_primary() { PartitionKind::Primaries } else { PartitionKind::One })
+    let aims_at_primary = menu.has_primary() && !menu.spares_possible_primary();
+    FaultSpec::Partition(if aims_at_primary { PartitionKind::Primaries } else { PartitionKind::One })
 }
 
 /// No workload shows a lost write as surely as `set`.

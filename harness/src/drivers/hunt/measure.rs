@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use targets::internal::Role;
-
 use super::appeal::Appeal;
 use super::choice::on_nodes;
 use super::draw::{Drawer, Drawn};
@@ -82,7 +80,7 @@ impl Drawer<'_> {
         let length_ms = length.as_millis() as u64;
         let is_promised = |spec| self.menu.promised_for(&spec, length_ms).is_some();
         let fault = match self.menu.has_primary() {
-            _ if self.may_lose_spared_node() => return None,
+            _ if self.menu.spares_possible_primary() => return None,
             true if is_promised(FaultSpec::Partition(PartitionKind::Primaries)) => {
                 Fault::Partition { kind: "primaries".to_owned(), grudge: None }
             }
@@ -103,20 +101,7 @@ impl Drawer<'_> {
         drawn.scenario.plan().ok().filter(|plan| plan.nodes.len() > 1).map(|_| drawn)
     }
 
-    /// Returns whether the fault of such a run could hit a node that must get none.
-    fn may_lose_spared_node(&self) -> bool {
-        let spared = &self.base.args.spare;
-        let has_spared =
-            |role: &Role| role.is_spared || spared.iter().any(|name| *name == role.name || role.has(name));
-        match self.menu.has_parts() {
-            true => {
-                self.menu.plan().target.roles().iter().any(|role| role.elects_primary && has_spared(role))
-            }
-            false => !spared.is_empty(),
-        }
-    }
-
-    /// Returns such a run with a long fault, if the short one showed no failover and the budget has room.
+    /// Returns the same with a long fault, if the short one showed no failover and the budget has room.
     pub(super) fn slow_failover(&self, seed: u64) -> Option<Drawn> {
         let length = LONG_FAULT.min(Duration::from_secs(self.longest as u64));
         let is_needed =

@@ -177,6 +177,17 @@ impl Menu {
         self.plan().target.about().has_primary()
     }
 
+    /// Returns whether a node that must get no fault can be the one that serves.
+    pub(super) fn spares_possible_primary(&self) -> bool {
+        let spared = &self.plan().fault_definitions.spared;
+        let has_spared =
+            |role: &Role| role.is_spared || spared.iter().any(|name| *name == role.name || role.has(name));
+        match self.has_parts() {
+            true => self.plan().target.roles().iter().any(|role| role.elects_primary && has_spared(role)),
+            false => !spared.is_empty(),
+        }
+    }
+
     pub(super) fn plan(&self) -> &Plan {
         &self.workloads[0].1
     }

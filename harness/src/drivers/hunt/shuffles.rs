@@ -32,7 +32,9 @@ const WIDTHS: [u32; 5] = [1, 2, 2, 3, 4];
 /// run with this number, and whether that run is a shuffle.
 pub(super) fn turn(menu: &Menu, run: u64, classics: u64) -> (u64, bool) {
     let plan = menu.plan();
-    let is_stepped = plan.target.about().is_stepped;
+    // No shuffle has a fault that is promised only for some time, so the other runs must not be rare.
+    let has_lengths = menu.faults.iter().any(|choice| choice.settings.length_ms.is_some());
+    let is_stepped = plan.target.about().is_stepped && !has_lengths;
     let shuffles_per_round = match plan.backend.kind().has_virtual_time() {
         _ if menu.deeds.is_empty() => 0,
         // A program's events are slow, and any other run has several times as many.

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::drivers::hunt::shuffles;
 use crate::drivers::varieties::is_variety_or_class;
 
 /// Stores with a leader, without one, with independent servers, and with one node.
@@ -43,6 +44,15 @@ fn a_shuffle_makes_only_the_moves_that_are_promised_on_any_nodes() {
     for flags in ["-f pause", "--max-faults 1", "--fault-interval 1s"] {
         assert_eq!(prepared(&format!("raft-kv {flags}")).2.deeds, [], "{flags}");
     }
+}
+
+#[test]
+fn a_fault_with_a_length_gets_its_runs_before_the_shuffles_of_a_program() {
+    let target = concat!(env!("CARGO_MANIFEST_DIR"), "/../ci/mistakes/development/raft/target.toml");
+    let (_, _, mut menu) = prepared(target);
+    assert_eq!(shuffles::turn(&menu, 0, 2), (0, true));
+    menu.faults = Choice::expand("network:stall,kill=100ms").unwrap();
+    assert_eq!(shuffles::turn(&menu, 0, 2), (0, false));
 }
 
 #[test]
