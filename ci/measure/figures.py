@@ -16,10 +16,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1]))
-
 import hunts
-from mistakes import measure
 
 Json = dict[str, Any]
 FIGURES = Path(__file__).resolve().parents[1] / "figures.toml"
@@ -184,10 +181,6 @@ def keeps_up_with_release(program: str, guard: Json) -> bool:
 
 
 def unseen(program: str, guard: Json) -> Iterator[str]:
-    targets = measure.find_targets(guard["programs"])
-    controls = measure.measure(program, targets, guard["cpu_seconds"], guard["seeds"][0], only_controls=True)
-    for control in measure.false_alarms(controls):
-        yield f"the correct {control.program} has a finding: {'; '.join(control.findings)}"
     if not keeps_up_with_release(program, guard):
         yield f"the comparison with {guard['release']} has failed"
 

@@ -2,7 +2,7 @@
 """Hunts the same mistakes with several binaries at the same time, and says whether the first has regressed.
 
 Figures from different days also differ by the machine's speed. Here each binary gets the same seeds and CPU time
-under the same load. The exit code is 1 if the first binary is clearly worse than another.
+under the same load. The exit code is 1 if the first binary is clearly worse than another, or accuses a correct program.
 """
 
 from __future__ import annotations
@@ -35,11 +35,21 @@ def hunt_side_by_side(binaries: list[str], target: Path, mistake: str, limit: in
     return outcomes
 
 
+def limit_for(target: Path, seconds: int) -> int:
+    return measure.REAL_SECONDS if measure.has_real_nodes(target) else seconds
+
+
+def accusers(binaries: list[str], target: Path, seconds: int, seed: int) -> list[str]:
+    """Returns the binaries that have a finding in the correct program, and so seem to find every mistake."""
+    controls = hunt_side_by_side(binaries, target, measure.CORRECT, limit_for(target, seconds), seed)
+    return [binary for binary, control in zip(binaries, controls, strict=True) if control.findings]
+
+
 def hunt_all(binaries: list[str], targets: list[Path], seconds: int, seeds: list[int]) -> list[Round]:
     """Returns the rounds of the mistakes that are not found at once."""
     rounds = []
     for target in targets:
-        limit = measure.REAL_SECONDS if measure.has_real_nodes(target) else seconds
+        limit = limit_for(target, seconds)
         for mistake in measure.variants(target):
             if mistake == measure.CORRECT:
                 continue
@@ -92,7 +102,18 @@ def main() -> int:
     parser.add_argument("--seconds", type=int, default=40, help="the CPU time for each simulated hunt")
     options = parser.parse_args()
     binaries = [options.stormglass, *options.against]
-    rounds = hunt_all(binaries, measure.find_targets(options.programs), options.seconds, options.seeds)
+    targets = []
+    for target in measure.find_targets(options.programs):
+        wrong = accusers(binaries, target, options.seconds, options.seeds[0])
+        if options.stormglass in wrong:
+            sys.exit(f"{options.stormglass} has a finding in the correct {target.parent.name}")
+        if wrong:
+            print(f"left out {target.parent.name}: {wrong[0]} has a finding in the correct program")
+        else:
+            targets.append(target)
+    if not targets:
+        sys.exit("no program is left to compare; name others, or another binary")
+    rounds = hunt_all(binaries, targets, options.seconds, options.seeds)
     print_totals(binaries, rounds)
     problems = [(binaries[other], it) for other in range(1, len(binaries)) for it in regressions(rounds, other)]
     for binary, problem in problems:

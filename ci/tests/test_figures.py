@@ -176,17 +176,14 @@ class Hunts(Judging):
 
 
 class Unseen(Judging):
-    def problems(self, findings, keeps_up):
+    def problems(self, keeps_up):
         guard = {"programs": ["development"], "cpu_seconds": 1, "seeds": [1], "release": "r"}
-        control = figures.measure.Outcome("raft", "none", 1.0, findings, False)
-        self.enterContext(mock.patch.object(figures.measure, "measure", return_value=[control]))
         self.enterContext(mock.patch.object(figures, "keeps_up_with_release", return_value=keeps_up))
         return list(figures.unseen("stormglass", guard))
 
-    def test_a_regression_or_an_outage_of_a_control_fails(self):
-        self.assertEqual(self.problems([], keeps_up=True), [])
-        self.assertTrue(self.problems([], keeps_up=False))
-        self.assertTrue(self.problems(["not-recovered"], keeps_up=True))
+    def test_a_failed_comparison_fails(self):
+        self.assertEqual(self.problems(keeps_up=True), [])
+        self.assertTrue(self.problems(keeps_up=False))
 
     def test_the_guards_compare_with_the_last_release(self):
         last = re.search(r"releases=.* (\w+)\)", (CI / "api/compatibility").read_text())[1]

@@ -81,16 +81,29 @@ class Measurements(unittest.TestCase):
 
 
 class Comparisons(unittest.TestCase):
-    def test_a_binary_that_finds_less_fails(self):
+    def compare(self, first, other):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name, text in {"good": FAKE_HUNT, "blind": FAKE_HUNT.replace("^vary", "^absent")}.items():
+        for name, text in {"first": first, "other": other}.items():
             (folder / name).write_text(text)
             (folder / name).chmod(0o755)
-        command = [sys.executable, "-B", MISTAKES / "compare.py", folder / "blind", "development/chain"]
-        command += ["--against", folder / "good", "--seeds", "1", "2"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        command = [sys.executable, "-B", MISTAKES / "compare.py", folder / "first", "development/chain"]
+        command += ["development/raft", "--against", folder / "other", "--seeds", "1", "2"]
+        return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+
+    def test_a_binary_that_finds_less_fails(self):
+        done = self.compare(FAKE_HUNT.replace("^vary", "^absent"), FAKE_HUNT)
         self.assertEqual(done.returncode, 1)
-        self.assertIn("16 hunts miss what the other binary finds, and 0 find", done.stdout)
+        self.assertIn("32 hunts miss what the other binary finds, and 0 find", done.stdout)
+
+    def test_a_false_alarm_fails_the_first_binary_and_is_no_find_of_another(self):
+        blind = FAKE_HUNT.replace("^vary", "^absent")
+        accuses_raft = FAKE_HUNT.replace("=none", "=absent").replace("^vary", "'^name = .raft'")
+        done = self.compare(blind, accuses_raft)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertIn("left out raft", done.stdout)
+        done = self.compare(accuses_raft, blind)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("has a finding in the correct raft", done.stderr)
 
     def test_chance_is_no_regression_but_half_the_speed_is(self):
         self.enterContext(mock.patch.object(sys, "path", [str(MISTAKES), *sys.path]))
