@@ -58,22 +58,3 @@ fn partition(
     let whole = Choice::parse(&format!("{}@{place}{}", FaultClass::Partition, choice.settings)).ok()?;
     Some(Choice { is_promised: choice.is_promised, ..whole })
 }
-
-#[cfg(test)]
-mod tests {
-    use rand::SeedableRng;
-
-    use super::*;
-    use crate::drivers::hunt::menu::tests::prepared_as_given;
-
-    #[test]
-    fn a_fault_keeps_its_length_on_any_role() {
-        let target = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/jobs/huey/huey.toml");
-        let (_, _, menu) = prepared_as_given(target);
-        let mut random = ChaCha8Rng::seed_from_u64(1);
-        let choices = Choice::expand("partition/for=100ms,kill=100ms").unwrap();
-        let placed = Vec::from_iter(choices.iter().filter_map(|it| aimed(it, &menu.roles, &mut random)));
-        assert!(placed.iter().any(|it| it.spec == FaultSpec::AnyPartition));
-        assert!(placed.iter().all(|it| it.settings.length_ms == Some(100)), "{placed:?}");
-    }
-}

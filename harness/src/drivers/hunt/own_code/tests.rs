@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
 use results::internal::{Failure, FailureKind, Measured};
 
 use super::*;
 use crate::drivers::failure_search::moment::Moment;
 use crate::drivers::failure_search::sighting::Sighting;
 use crate::drivers::hunt::menu::tests::prepared_as_given;
-use crate::faults::{FaultClass, Step};
+use crate::faults::{FaultClass, FaultSpec, Step};
 
 const SERVICE: &str = "workloads = ['jobs']
     client = { role = 'broker', protocol = 'json-lines', command = ['true'] }
@@ -167,5 +169,22 @@ fn a_lost_run_does_not_end_the_trials_at_calls() {
             plan.note(&run, None, &mut Hunt::default());
         }
         assert!(first_steps(&mut plan, drawer).iter().any(Step::has_point));
+    });
+}
+
+#[test]
+fn a_promised_length_holds_on_every_role_and_in_every_outage() {
+    with_plan("hunt.survives = ['partition/for=100ms', 'kill=100ms', 'pause']", "", |plan, drawer| {
+        let is_limited = |class| [FaultClass::Partition, FaultClass::Kill].contains(&class);
+        let mut random = ChaCha8Rng::seed_from_u64(1);
+        let drawn = Vec::from_iter((0..50).flat_map(|_| drawer.faults(&mut random)));
+        assert!(drawn.iter().any(|it| it.spec == FaultSpec::AnyPartition));
+        for choice in drawn.iter().filter(|it| it.class().is_some_and(is_limited)) {
+            assert_eq!(choice.settings.length_ms, Some(100), "{}", choice.entry);
+        }
+        let waiting = runs(plan, drawer, Pace::Waiting, 20);
+        let steps = Vec::from_iter(waiting.iter().flat_map(|run| run.scenario.steps()));
+        assert!(!steps.is_empty());
+        assert!(steps.iter().all(|step| !is_limited(step.fault.class())), "{steps:?}");
     });
 }
