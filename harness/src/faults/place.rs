@@ -12,6 +12,7 @@ use super::entry::{Entry, Settings};
 use super::fault::Fault;
 use super::kinds::client::CLIENTS;
 use super::selector::NodeSelector;
+use super::shape::PartitionKind;
 use super::spec::{CUSTOM, FaultSpec};
 
 /// The nodes among which a fault selects.
@@ -28,6 +29,9 @@ pub(crate) struct Place {
     /// Those of the nodes that a partition cuts off from all others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) isolated: Option<NodeSelector>,
+    /// The spared peers of the nodes. A partition keeps them on its larger side, since they would otherwise link both.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) spared: Vec<String>,
 }
 
 impl Place {
@@ -150,10 +154,17 @@ impl Request {
         rng: &mut ChaCha8Rng,
     ) -> Fault {
         let nodes = self.nodes(all);
-        let Some(selector) = self.isolated() else {
-            return self.spec.draw(nodes, clients, failpoints, rng);
-        };
-        let grudge = selector.draw(nodes, rng).map(|selected| cut_off(&selected, all));
-        Fault::Partition { kind: CUSTOM.to_owned(), grudge }
+        if let Some(selector) = self.isolated() {
+            let grudge = selector.draw(nodes, rng).map(|selected| cut_off(&selected, all));
+            return Fault::Partition { kind: CUSTOM.to_owned(), grudge };
+        }
+        let mut fault = self.spec.draw(nodes, clients, failpoints, rng);
+        if let Some(place) = self.place.as_ref().filter(|place| !place.spared.is_empty())
+            && let Fault::Partition { kind, grudge } = &mut fault
+            && let Some(shape) = PartitionKind::named(kind).filter(|shape| shape.is_drawn())
+        {
+            *grudge = shape.draw_beside(nodes, &place.spared, clients, rng);
+        }
+        fault
     }
 }

@@ -431,7 +431,8 @@ impl FaultRunner {
                 continue;
             }
             let turn = step.id.wrapping_mul(1000).wrapping_add(turn);
-            let partition = selection::partition_around(&[new], names, kind, turn, &cut_off);
+            let partition =
+                selection::partition_around(&[new], names, selection::spared(step), kind, turn, &cut_off);
             cut_off = partition.smaller_side();
             self.shift(step.id, kind, partition).await;
         }

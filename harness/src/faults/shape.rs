@@ -124,10 +124,25 @@ impl PartitionKind {
     /// Draws a partition of this shape for the given nodes and number of clients. Returns `None` for
     /// shapes that depend on the primaries.
     pub fn draw(self, nodes: &[String], clients: u32, rng: &mut ChaCha8Rng) -> Option<Partition> {
+        self.draw_beside(nodes, &[], clients, rng)
+    }
+
+    /// Like [`draw`](Self::draw), in a cluster that also has the `spared` nodes. They stay on the larger side.
+    pub(super) fn draw_beside(
+        self,
+        nodes: &[String],
+        spared: &[String],
+        clients: u32,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<Partition> {
         let mut order: Vec<&str> = nodes.iter().map(String::as_str).collect();
         order.shuffle(rng);
+        order.extend(spared.iter().map(String::as_str));
         let n = order.len();
-        let sides = |at: usize| Partition::between(&order[..at], &order[at..]);
+        let sides = |at: usize| {
+            let (smaller, larger) = order.split_at(at.min(nodes.len()));
+            Partition::between(smaller, larger)
+        };
         Some(match self {
             PartitionKind::One => sides(1),
             PartitionKind::Halves => sides(n / 2),
@@ -136,7 +151,7 @@ impl PartitionKind {
             PartitionKind::MinorityThird => sides(n.div_ceil(3).saturating_sub(1).max(1)),
             PartitionKind::MajoritiesRing => majorities_ring(&order),
             PartitionKind::Bridge => {
-                let middle = n / 2;
+                let middle = (n / 2).min(nodes.len());
                 Partition::between(&order[..middle], &order[middle + 1..])
             }
             PartitionKind::OneWay => {
@@ -145,9 +160,9 @@ impl PartitionKind {
             }
             PartitionKind::Flapping => sides(rng.random_range(1..=((n - 1) / 2).max(1))),
             PartitionKind::Swizzle => {
-                let some: Vec<String> =
-                    order[..rng.random_range(2..n)].iter().map(|node| (*node).to_owned()).collect();
-                Partition::isolate(&some, nodes)
+                let count = rng.random_range(2..n).min(nodes.len());
+                let some: Vec<String> = order[..count].iter().map(|node| (*node).to_owned()).collect();
+                Partition::isolate(&some, &[nodes, spared].concat())
             }
             PartitionKind::Unreachable => Partition::between(&order[..1], &[CLIENTS]),
             PartitionKind::NoClients => Partition::between(&order, &[CLIENTS]),
@@ -267,6 +282,27 @@ mod tests {
                 }
                 if n >= 3 {
                     assert_eq!(sorted(PartitionKind::Bridge)[n - 1], n, "the bridge reaches all nodes");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_spared_node_keeps_a_majority_and_does_not_link_both_sides() {
+        let shapes = PartitionKind::ALL.into_iter().filter(|it| it.is_drawn() && !it.depends_on_primaries());
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        for shape in shapes.filter(|it| *it != PartitionKind::MajoritiesRing) {
+            for (size, free) in [(3, 2), (5, 4), (5, 2), (7, 3)] {
+                let all = nodes(size);
+                let (nodes, spared) = all.split_at(free);
+                for _ in (0..20).filter(|_| free >= shape.min_nodes()) {
+                    let partition = shape.draw_beside(nodes, spared, 1, &mut rng).unwrap();
+                    let reached = reachable_counts(&partition, &all);
+                    let (of_nodes, of_spared) = reached.split_at(free);
+                    let has_minority = of_nodes.iter().any(|count| count * 2 < size);
+                    assert!(has_minority || shape == PartitionKind::Bridge, "{shape:?}: {partition}");
+                    let keeps_majority = of_spared.iter().all(|count| count * 2 > size);
+                    assert!(keeps_majority || shape == PartitionKind::Swizzle, "{shape:?}: {partition}");
                 }
             }
         }

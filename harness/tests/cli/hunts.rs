@@ -46,6 +46,14 @@ fn project(dir: &TestDir, code: &str, table: &str) -> PathBuf {
 }
 
 #[test]
+fn a_spared_node_does_not_hide_a_bug_that_needs_an_isolated_leader() {
+    let dir = TestDir::new();
+    let flags = format!("-w register -n 3 --faults partition --spare n1 {SIMULATED} --runs 40 --first");
+    let _ =
+        execute(dir.path(), &format!("hunt raft-kv --bug raft.leader-reads-locally {flags}")).with_code(1);
+}
+
+#[test]
 fn a_bug_is_found_without_its_flags_and_its_folder_confirms_a_fix() {
     let dir = TestDir::new();
     let hunt = format!("hunt {LOSES_WRITES} {SIMULATED} --first --json --junit junit.xml");

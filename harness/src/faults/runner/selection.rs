@@ -66,13 +66,9 @@ pub(super) async fn resolve(cluster: &Cluster, step: &Step, fault: Fault) -> Fau
             Fault::Partition { kind, grudge: Some(cut_off(&selected, cluster.names())) }
         }
         Fault::Partition { kind, grudge: None } => {
-            let partition = partition_around(
-                &select(cluster, step, NodeSelector::Primaries).await,
-                candidates(cluster, step),
-                &kind,
-                step.id,
-                &[],
-            );
+            let primaries = select(cluster, step, NodeSelector::Primaries).await;
+            let names = candidates(cluster, step);
+            let partition = partition_around(&primaries, names, spared(step), &kind, step.id, &[]);
             Fault::Partition { kind, grudge: Some(partition) }
         }
         fault => match (fault.selector(), fault.nodes()) {
@@ -107,6 +103,11 @@ pub(super) fn candidates<'a>(cluster: &'a Cluster, step: &'a Step) -> &'a [Strin
     step.among.as_ref().map_or(cluster.names(), |place| &place.nodes)
 }
 
+/// Returns the nodes that stay on the larger side of the step's partition.
+pub(super) fn spared(step: &Step) -> &[String] {
+    step.among.as_ref().map_or(&[], |place| &place.spared)
+}
+
 pub(super) async fn primaries(cluster: &Cluster) -> Vec<String> {
     claims(cluster).await.into_iter().map(|claim| claim.name).collect()
 }
@@ -121,24 +122,30 @@ fn selected(selector: NodeSelector, primaries: Vec<String>, names: &[String]) ->
 }
 
 /// Builds a partition around the primaries. `turn` seeds the choice of the other nodes in the minority,
-/// and nodes in `spared` are chosen last.
+/// and nodes in `avoided` are chosen last. The `spared` nodes stay on the other side.
 pub(super) fn partition_around(
     primaries: &[String],
     names: &[String],
+    spared: &[String],
     kind: &str,
     turn: u64,
-    spared: &[String],
+    avoided: &[String],
 ) -> Partition {
     match PartitionKind::named(kind) {
         Some(PartitionKind::PrimaryMinority | PartitionKind::Rolling) => {
             let mut order = names.to_vec();
             // `turn` derives from the step id, so a replay chooses the same nodes.
             order.shuffle(&mut ChaCha8Rng::seed_from_u64(turn));
-            order.sort_by_key(|name| spared.contains(name));
+            order.sort_by_key(|name| avoided.contains(name));
+            let size = (names.len() + spared.len()).saturating_sub(1) / 2;
+            if size > names.len() && !primaries.is_empty() {
+                return cut_off(names, &[names, spared].concat());
+            }
+            order.extend_from_slice(spared);
             // Only the latest primary counts. Primaries of older terms are treated as ordinary nodes.
             Partition::minority_around(primaries.get(..1).unwrap_or_default(), &order)
         }
-        _ => Partition::isolate(primaries, names),
+        _ => Partition::isolate(primaries, &[names, spared].concat()),
     }
 }
 
@@ -151,6 +158,19 @@ mod tests {
     }
 
     #[test]
+    fn a_primary_is_cut_off_from_spared_nodes_too() {
+        let all = Vec::from_iter((1..=9).map(|i| format!("n{i}")));
+        for (kind, free, cut) in [("primaries", 2, 1), ("rolling", 8, 4), ("primary-minority", 3, 3)] {
+            let (nodes, spared) = all.split_at(free);
+            let partition = partition_around(&nodes[..1], nodes, spared, kind, 0, &[]);
+            let minority = partition.smaller_side();
+            assert_eq!(partition, cut_off(&minority, &all), "{kind}");
+            assert_eq!((minority.len(), &minority[0]), (cut, &nodes[0]), "{kind}");
+            assert!(minority.iter().all(|node| nodes.contains(node)), "{kind}");
+        }
+    }
+
+    #[test]
     fn selects_no_followers_without_a_primary() {
         let all = names(&["n1", "n2", "n3"]);
         assert!(selected(NodeSelector::Followers, Vec::new(), &all).is_empty());
@@ -159,11 +179,11 @@ mod tests {
     }
 
     #[test]
-    fn minority_has_latest_primary_and_avoids_spared_nodes() {
+    fn minority_has_latest_primary_and_avoids_the_last_minority() {
         let all = names(&["n1", "n2", "n3", "n4", "n5"]);
         for turn in 0..20 {
             let partition =
-                partition_around(&names(&["n3", "n1"]), &all, "rolling", turn, &names(&["n1", "n2"]));
+                partition_around(&names(&["n3", "n1"]), &all, &[], "rolling", turn, &names(&["n1", "n2"]));
             let side = partition.smaller_side();
             assert_eq!(side.len(), 2);
             assert!(side.contains(&"n3".to_owned()), "{side:?}");

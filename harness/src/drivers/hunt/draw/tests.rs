@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use results::internal::Hunt;
+
 use super::*;
-use crate::drivers::hunt::menu::tests::{TARGETS, prepared};
+use crate::drivers::hunt::menu::tests::{TARGETS, prepared, prepared_as_given};
+use crate::drivers::hunt::points::Points;
 
 const SEEDS: u64 = 30;
 const LONGEST: Duration = Duration::from_secs(20);
@@ -57,6 +60,17 @@ fn every_run_is_possible_promised_and_short_enough_at_any_speed() {
                 assert!(run.is_promised && run.scenario.args.time_limit <= LONGEST, "{command}");
             }
         }
+    }
+}
+
+#[test]
+fn a_spared_node_rules_out_points_at_files() {
+    for (words, has_points) in [("raft-kv", true), ("raft-kv --spare n1", false)] {
+        let hunt = prepared_as_given(words);
+        let drawer = drawer(&hunt, Measured { operations_per_second: 500.0, ..Measured::default() });
+        let mut points = Points::default();
+        let is_drawn = (0..50).any(|seed| points.draw(seed, &drawer, &Hunt::default()).is_some());
+        assert_eq!(is_drawn, has_points, "{words}");
     }
 }
 

@@ -267,12 +267,20 @@ impl<'a> Places<'a> {
                 return Err(format!("no {subject} {lack}"));
             }
         }
-        match &mut request.place {
-            Some(place) => place.nodes = nodes,
-            None if nodes.len() < self.cluster.nodes.len() => request.place = Some(Place::new(None, nodes)),
-            None => {}
+        let has_shape = class == FaultClass::Partition && request.isolated().is_none();
+        let spared = if has_shape { self.spared_peers(request, &nodes) } else { Vec::new() };
+        if request.place.is_some() || nodes.len() < self.cluster.nodes.len() {
+            request.place = Some(Place { nodes, spared, ..request.place.take().unwrap_or_default() });
         }
         Ok(())
+    }
+
+    /// Returns the spared nodes of a request that share a role with one of its other `nodes`.
+    fn spared_peers(&self, request: &Request, nodes: &[String]) -> Vec<String> {
+        let role = |node: &str| self.role_of(node).map(|role| &role.name);
+        let is_peer = |spared: &&String| nodes.iter().any(|node| role(node) == role(spared));
+        let spared = request.nodes(self.cluster.nodes).iter().filter(|node| self.spared.contains(node));
+        spared.filter(is_peer).cloned().collect()
     }
 
     /// Returns what a node needs for a fault, each with the words for a place where none has it.
