@@ -14,7 +14,8 @@ pub enum Weight {
     /// It does.
     #[default]
     Counts,
-    /// It may: the hunt has seen neither its end, nor that it lasts. The hunt does not pass.
+    /// It may: the hunt has seen neither its end nor that it lasts, or a fault has outlasted its promise. The hunt does
+    /// not pass.
     Unresolved,
     /// The system does not promise to survive a fault of the run.
     Unpromised,

@@ -1,6 +1,7 @@
 //! What a run did: the faults that took effect, and how fast the system served.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use checkers::{EventType, History};
 use results::internal::{Cell, ClassAttempts, FaultEffect, Hunt, NO_FAULTS};
@@ -24,6 +25,8 @@ pub(crate) struct Activity {
     pub(crate) load_seconds: f64,
     /// The longest time for which a fault kept a node stopped, paused or cut off.
     pub(crate) longest_outage_seconds: f64,
+    /// For each variety, the longest time for which one fault may have been in force.
+    pub(crate) longest_faults: BTreeMap<String, Duration>,
     /// The successes before the first fault.
     pub(crate) operations_per_second: f64,
     /// Their 99th percentile.
@@ -97,6 +100,7 @@ impl Activity {
             longest_outage_seconds: seconds(
                 installed.iter().filter_map(|it| outage(it, history)).max().unwrap_or(0),
             ),
+            longest_faults: longest_faults(history, log),
             operations_per_second: calm_operations as f64 / seconds(calm_end - load).max(0.001),
             latency_seconds: if latencies.is_empty() {
                 0.0
@@ -112,9 +116,34 @@ impl Activity {
 fn outage(fault: &Attempt, history: &History) -> Option<u64> {
     let is_outage =
         fault.class == FaultClass::Partition.name() || FaultEffect::of(&fault.class) != FaultEffect::Other;
-    let heal = fault.heal.as_ref().filter(|_| is_outage)?;
+    healing_began(fault, history).filter(|_| is_outage)?.checked_sub(fault.time)
+}
+
+fn healing_began(fault: &Attempt, history: &History) -> Option<u64> {
+    let heal = fault.heal.as_ref()?;
     let began = history.get(heal.position)?.value.to_value()["began"].as_int();
-    began.map_or(heal.time, |time| time as u64).checked_sub(fault.time)
+    Some(began.map_or(heal.time, |time| time as u64))
+}
+
+fn longest_faults(history: &History, log: &NemesisLog) -> BTreeMap<String, Duration> {
+    let mut all = BTreeMap::new();
+    for fault in log.attempts.iter().filter(|it| it.outcome != Outcome::Skipped) {
+        let length = Duration::from_nanos(time_in_force(fault, history).unwrap_or(0));
+        let longest = all.entry(variety(&fault.class, fault.kind.as_deref())).or_default();
+        *longest = length.max(*longest);
+    }
+    all
+}
+
+/// Returns the most time for which the harness has kept a fault in force.
+fn time_in_force(fault: &Attempt, history: &History) -> Option<u64> {
+    match FaultClass::named(&fault.class)? {
+        FaultClass::Partition | FaultClass::Network | FaultClass::Pause => {
+            fault.heal.as_ref()?.time.checked_sub(fault.time)
+        }
+        // The system decides how long it takes to stop and to start.
+        _ => healing_began(fault, history)?.checked_sub(history.get(fault.position)?.time),
+    }
 }
 
 fn attempts(log: &NemesisLog) -> BTreeMap<String, ClassAttempts> {

@@ -3,6 +3,7 @@
 use results::internal::{FailureKind, Finding, FollowUp, Seen, Weight};
 
 use super::draw::Drawn;
+use super::overruns::has_overrun;
 use super::{Hunter, Stop, folder};
 use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::sighting::Sighting;
@@ -81,6 +82,9 @@ fn describe(
     follow_up: &FollowUp,
 ) -> Finding {
     let weight = if drawn.is_promised { Weight::of(sighting, follow_up) } else { Weight::Unpromised };
+    let follows_overrun = weight == Weight::Counts
+        && !drawn.scenario.repeats_exactly()
+        && has_overrun(&hunter.menu.faults, &sighting.moment.faults, &sample.activity.longest_faults);
     let mut finding = Finding {
         fingerprint: sighting.fingerprint.clone(),
         aliases: sighting.aliases.clone(),
@@ -89,7 +93,8 @@ fn describe(
         workload: drawn.workload().to_owned(),
         anomalies: if sighting.is_anomaly() { sample.anomalies.clone() } else { Vec::new() },
         sentence: sighting.sentence.clone(),
-        weight,
+        weight: if follows_overrun { Weight::Unresolved } else { weight },
+        follows_overrun,
         awaits_repeat: weight == Weight::Unresolved && *follow_up == FollowUp::Missed,
         count: 1,
         seconds: hunter.spent().as_secs_f64(),

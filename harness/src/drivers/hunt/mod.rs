@@ -48,6 +48,7 @@ mod machine;
 mod measure;
 mod menu;
 pub(crate) mod merge;
+mod overruns;
 mod own_code;
 mod plain_steps;
 mod points;

@@ -40,6 +40,9 @@ pub struct Finding {
     pub workload: String,
     /// Whether it rests on a wait, and the hunt ended before its run was repeated.
     pub awaits_repeat: bool,
+    /// Whether a fault before it has outlasted the length that the target promises to survive.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_overrun: bool,
     /// Every anomaly name that fits the first run.
     pub anomalies: Vec<String>,
     /// What happened in the first run.
@@ -124,6 +127,10 @@ impl Finding {
     /// Returns what is still in doubt about it, if it keeps the hunt from passing all the same.
     pub fn caveat(&self) -> Option<&'static str> {
         let text = match self.awaits_repeat {
+            _ if self.follows_overrun => {
+                "A fault before it lasted longer than `survives` promises, because injecting and healing take \
+                 time. Hunt again with --jobs 1 on an idle machine, or raise --budget."
+            }
             true => {
                 "The hunt ended before it could tell this from an overloaded machine; raise --budget, or run \
                  `stormglass confirm` on its folder."
