@@ -126,7 +126,7 @@ def check_row(run: Run, perform: Perform, carrier: str, fault: str) -> Iterator[
     must_refuse = carrier in row.get("refused_by", [])
     yield from compare(perform, "before the fault", "open", "answer")
     try:
-        run.ask("inject", fault=placed(fault, carrier), when=row.get("when"))
+        run.ask("inject", fault=placed(row.get("fault", fault), carrier), when=row.get("when"))
     except RequestError as error:
         if not (must_refuse and (REFUSAL.search(str(error)) or "needs a call" in str(error))):
             raise
@@ -180,11 +180,15 @@ def main() -> int:
     parser.add_argument("program", metavar="STORMGLASS")
     parser.add_argument("setups", nargs="+", choices=SETUPS)
     parser.add_argument("--only", default="*", metavar="GLOB", help="test only these faults")
+    parser.add_argument("--tries", type=int, default=1, metavar="N", help="tries of each fault (default: 1)")
     parser.add_argument("--jobs", type=int, default=2, metavar="N", help="carriers to test at once (default: 2)")
     options = parser.parse_args()
     faults = fnmatch.filter(TABLE, options.only)
     if not faults:
         parser.error(f"no fault matches {options.only}; expected one of: {', '.join(TABLE)}")
+    if options.tries < 1:
+        parser.error("--tries must be at least 1")
+    faults *= options.tries
     with ThreadPoolExecutor(options.jobs) as pool:
         passed = list(pool.map(lambda name: check_setup(options.program, name, faults), options.setups))
     return 0 if has_every_variety(options.program) and all(passed) else 1

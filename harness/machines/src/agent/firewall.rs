@@ -141,6 +141,12 @@ impl Firewall {
         self.calls.insert(calls).follow(callers).map_err(cannot)
     }
 
+    /// Keeps the watch of calls, if there is one, from hiding the container's end.
+    pub(super) fn prepare_end(&mut self, is_kill: bool) -> Result<(), FaultError> {
+        let prepared = self.calls.as_mut().map_or(Ok(()), |calls| calls.prepare_end(is_kill));
+        prepared.map_err(|error| FaultError::Failed(error.to_string()))
+    }
+
     /// Returns the queue number, opening the queue first if it is wanted.
     fn queue(&mut self, is_wanted: bool) -> Result<u16, FaultError> {
         if self.queue.is_none() && is_wanted {

@@ -96,7 +96,12 @@ pub(super) enum Changes {
 impl RequestBody {
     pub(super) fn changes(&self) -> Changes {
         match self {
-            RequestBody::Task(Task::Incoming(_) | Task::WatchCalls(_) | Task::Calls(_)) => Changes::Links,
+            RequestBody::Task(
+                Task::Incoming(_)
+                | Task::WatchCalls(_)
+                | Task::Calls(_)
+                | Task::Member(MemberTask::PrepareEnd { .. }),
+            ) => Changes::Links,
             RequestBody::Files {}
             | RequestBody::Read { .. }
             | RequestBody::Store { .. }

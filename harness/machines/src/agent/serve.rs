@@ -33,6 +33,7 @@ use super::sidecar_args::{HINDERED, SidecarArgs};
 use crate::nodes::adopted::{self, AdoptedNode};
 use crate::nodes::cluster::futures_all;
 use crate::nodes::local::PendingKill;
+use crate::nodes::node::MemberTask;
 use crate::nodes::volume_disk::VolumeDisk;
 use crate::nodes::{Answer, LocalNode, LocalNodeConfig, Node, NodeError, OnCrash, Task};
 use crate::{host_info, output};
@@ -323,6 +324,10 @@ impl Agent {
             Task::WatchCalls(callers) => {
                 let watched = self.firewall.lock().await.watch_calls(callers);
                 into_answer(watched.map(|()| Answer::Done(json!({}))))
+            }
+            Task::Member(MemberTask::PrepareEnd { is_kill }) => {
+                let prepared = self.firewall.lock().await.prepare_end(is_kill);
+                into_answer(prepared.map(|()| Answer::Done(json!({}))))
             }
             Task::Calls(order) => Ok(Answer::Done(json!(self.firewall.lock().await.watch.perform(&order)))),
             Task::Probe(peers) => self.probe(&peers).await,

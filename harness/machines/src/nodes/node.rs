@@ -170,6 +170,8 @@ pub enum MemberTask {
     BeginTest,
     /// Answers [`Answer::Done`] if it was a step that runs once, and has finished since its test began.
     FinishedLate,
+    /// Tells its agent that it is about to end, so that its callers see their connections close.
+    PrepareEnd { is_kill: bool },
     /// Ends it for good. A successor with its volumes comes by itself, or at the next start.
     Replace,
 }

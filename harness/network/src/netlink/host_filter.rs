@@ -47,6 +47,9 @@ const TO_NETWORK_ORDER: u32 = 1;
 const REGISTER: u32 = 1;
 /// The denominator of drop probabilities.
 const PARTS: u32 = 1 << 16;
+const TCP_FLAGS_OFFSET: u32 = 13;
+/// FIN with ACK, RST, and RST with ACK. A last segment with data also has PSH.
+const BARE_ENDS: [u8; 3] = [0x11, 0x04, 0x14];
 
 /// A filter rule for packets from or to one address.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -107,14 +110,17 @@ pub struct HostFilter {
     is_owned: bool,
     /// Whether to use the iptables NFQUEUE target. Some kernels have it but lack the `queue` expression.
     uses_xt_queue: bool,
+    /// Whether the next rules spare the outgoing segments that only end a connection.
+    pub(super) spares_ends: bool,
 }
 
 impl HostFilter {
     /// Creates an empty table in the calling thread's network namespace.
     pub fn install(table: &str, exempt: Option<ExemptConnection>) -> Result<Self, NetlinkError> {
         let netlink = Netlink::open_netfilter()?;
+        let table = table.to_owned();
         let mut filter =
-            Self { netlink, table: table.to_owned(), exempt, is_owned: true, uses_xt_queue: false };
+            Self { netlink, table, exempt, is_owned: true, uses_xt_queue: false, spares_ends: false };
         let action = "create an nftables table";
         let chains = |table| [table, filter.chain(Direction::From), filter.chain(Direction::To)];
         let (owned, plain) = (chains(filter.new_table(TABLE_HAS_OWNER)), chains(filter.new_table(0)));
@@ -156,6 +162,9 @@ impl HostFilter {
             // A delete request that names no rule flushes the chain.
             messages.push(self.named(DELETE_RULE, 0, direction.chain()));
             messages.extend(self.exempt.map(|exempt| self.exempt_rule(direction, exempt)));
+        }
+        if self.spares_ends {
+            messages.extend(BARE_ENDS.map(|flags| self.end_rule(flags)));
         }
         for rule in rules {
             let mut counter = self.named(NEW_OBJECT, CREATE, &counter_name(rule.direction, rule.peer));
@@ -240,6 +249,14 @@ impl HostFilter {
             compare_meta(list, TRANSPORT_PROTOCOL, TCP);
             let ports = [source.to_be_bytes(), destination.to_be_bytes()].concat();
             compare_payload(list, TRANSPORT_HEADER, 0, &ports);
+            verdict(list, nftables::ACCEPT);
+        })
+    }
+
+    fn end_rule(&self, flags: u8) -> Message {
+        self.rule(Direction::To, |list| {
+            compare_meta(list, TRANSPORT_PROTOCOL, TCP);
+            compare_payload(list, TRANSPORT_HEADER, TCP_FLAGS_OFFSET, &[flags]);
             verdict(list, nftables::ACCEPT);
         })
     }

@@ -141,6 +141,19 @@ impl<P> Flows<P> {
         !self.holding.is_empty()
     }
 
+    /// Closes each connection in place of its held answer. Returns whether there was one.
+    pub(crate) fn close_held_answers(&mut self) -> bool {
+        let mut has_closed = false;
+        for flow in self.all.values_mut() {
+            if flow.held.as_ref().is_some_and(|held| held.side == Side::Callee && held.gate.fate().is_none())
+            {
+                flow.carry_out(Fate::Close, &mut self.due);
+                has_closed = true;
+            }
+        }
+        has_closed
+    }
+
     pub(crate) fn take_due(&mut self) -> Vec<Release<P>> {
         self.holding.retain(|key| {
             let Some(flow) = self.all.get_mut(key) else { return false };
@@ -173,9 +186,15 @@ impl<P> Flow<P> {
         }
     }
 
-    /// Carries out the decision on the held packets, if there is one. An end needs a packet to replace.
+    /// Carries out the decision on the held packets, if there is one.
     fn settle(&mut self, due: &mut Vec<Release<P>>) {
-        let Some(fate) = self.held.as_ref().and_then(|held| held.gate.fate()) else { return };
+        if let Some(fate) = self.held.as_ref().and_then(|held| held.gate.fate()) {
+            self.carry_out(fate, due);
+        }
+    }
+
+    /// An end needs a packet to replace.
+    fn carry_out(&mut self, fate: Fate, due: &mut Vec<Release<P>>) {
         let Some(held) = self.held.take_if(|held| fate == Fate::Pass || !held.packets.is_empty()) else {
             return;
         };

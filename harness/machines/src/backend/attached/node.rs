@@ -283,6 +283,13 @@ impl AttachedNode {
         if has_agent.is_some() { self.on_processes(task).await } else { Ok(not_running()) }
     }
 
+    async fn prepare_end(&self, is_kill: bool) {
+        let Some(agent) = self.network_agent() else { return };
+        if let Err(error) = agent.perform(Task::Member(MemberTask::PrepareEnd { is_kill })).await {
+            tracing::warn!(%error, "callers may not see the end of their connections");
+        }
+    }
+
     /// Runs `action`, which ends the container, and waits until the platform reports that.
     async fn end_with<F>(
         &self,
@@ -318,6 +325,7 @@ impl AttachedNode {
 
     async fn stop(&self, grace: Option<Duration>) -> Result<Answer, AttachError> {
         let stop = async |member: Member| {
+            self.prepare_end(grace.is_none()).await;
             let stopped = self.platform.stop(&member, grace).await;
             self.life.send_modify(|life| life.is_held = !matches!(stopped, Err(AttachError::Refused(_))));
             stopped
@@ -328,6 +336,7 @@ impl AttachedNode {
     async fn crash(&self, task: Task) -> Result<Answer, AttachError> {
         let kill = async |member: Member| {
             self.platform.prepare_crash(&member)?;
+            self.prepare_end(true).await;
             match self.on_processes(task).await? {
                 Answer::Cannot(reason) => Err(AttachError::Refused(reason)),
                 // The agent often ends before it can answer.
@@ -339,6 +348,7 @@ impl AttachedNode {
 
     async fn replace(&self) -> Result<Answer, AttachError> {
         let replace = async |member: Member| {
+            self.prepare_end(false).await;
             let replaced = self.platform.replace(&self.name, &member).await;
             self.life.send_modify(|life| life.is_held = !matches!(replaced, Err(AttachError::Refused(_))));
             replaced
