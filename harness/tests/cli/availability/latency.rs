@@ -67,6 +67,24 @@ fn the_requests_that_were_due_during_a_freeze_count() {
 }
 
 #[test]
+fn a_freeze_counts_although_the_server_needs_time_for_its_backlog() {
+    let run = |between_answers: u64| {
+        let answer = move |it: &Turn| match it.time {
+            20_000..20_400 => Answer::Ok(40_000 + between_answers * it.client - it.time),
+            _ => OK,
+        };
+        limited(95.0)
+            .with_plan("rate", 10.into())
+            .with_plan("op_timeout_ms", 60_000.into())
+            .load(answer)
+            .check()
+    };
+    run(600).assert_broken(ANOMALY).says("reason", "were due");
+    // These requests are slow each by itself.
+    run(4_000).assert_kept();
+}
+
+#[test]
 fn the_wait_of_an_operation_that_is_listed_as_blocking_is_no_latency() {
     let run = || limited(99.0).load(|it| if it.is_read { OK } else { Answer::Ok(300) });
     run().with_custom_operations().check().assert_broken(ANOMALY);

@@ -10,6 +10,8 @@ use crate::record::topology::ShardsEvent;
 
 /// Answers arrive together if they are at most this part of their wait apart.
 const TOGETHER: u64 = 50;
+/// The same for requests that also began together, which chance seldom does. A server needs time for its backlog.
+const LOOSELY_TOGETHER: u64 = 10;
 /// Bounds the memory if the server was frozen nearly all the time.
 const MAX_UNSENT: usize = 1 << 20;
 
@@ -139,12 +141,14 @@ fn freezes(
         let to = waiting.iter().map(|it| sent[*it].to).min().unwrap_or(request.to);
         let next_answer = answers.get(answers.partition_point(|time| *time < to)).copied();
         let answered = next_answer.unwrap_or(to).min(request.from.saturating_add(longest_wait)).max(to);
-        let tolerance =
-            ((request.from - sent[waiting[0]].from) / 2).max((answered - request.from) / TOGETHER);
+        let wait = answered - request.from;
+        let stagger = request.from - sent[waiting[0]].from;
+        let part = if stagger <= wait / TOGETHER { LOOSELY_TOGETHER } else { TOGETHER };
+        let tolerance = (stagger / 2).max(wait / part).min(wait);
         let mut held = waiting.clone();
         held.retain(|it| {
             let Request { is_timed, is_blocking, to, .. } = sent[*it];
-            is_timed && !is_blocking && to <= answered.saturating_add(tolerance.min(answered - request.from))
+            is_timed && !is_blocking && to <= answered.saturating_add(tolerance)
         });
         if held.len() >= witnesses {
             cold::sort_by_key(&mut held, |it| sent[*it].latency());
