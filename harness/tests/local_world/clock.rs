@@ -391,6 +391,17 @@ pub fn of_a_stuck_thread() -> Result<(), Skip> {
     Ok(())
 }
 
+/// An injected system call may wait uninterruptibly for a moment.
+pub fn with_a_full_table() -> Result<(), Skip> {
+    require_clock_faults()?;
+    let mut program = Program::with_pipes(scenario("clock-full-table"));
+    assert_ahead(&mut program, 0);
+    let clock = ProcessClock::attach(program.pid()).expect("a clock");
+    clock.inject(offset(HOUR_MS)).expect("the fault is injected");
+    assert_ahead(&mut program, HOUR_MS);
+    Ok(())
+}
+
 pub fn that_is_lost() -> Result<(), Skip> {
     require_clock_faults()?;
     // The process calls exec.

@@ -275,6 +275,7 @@ pub fn run(name: &str) -> Option<ExitCode> {
         "clock-busy" => run_busy_threads(),
         "clock-parent" => run_parent(),
         "clock-stuck" => run_stuck(),
+        "clock-full-table" => run_full_table(),
         "clock-exec" => run_exec(),
         "clock-filtered" => run_filtered(),
         #[cfg(target_arch = "x86_64")]
@@ -396,6 +397,22 @@ fn run_stuck() {
             }
         }
     });
+    for _ in std::io::stdin().lines() {
+        print_time();
+    }
+}
+
+/// Prints the time with two threads and a full table of descriptors. The call that opens one more waits
+/// uninterruptibly while the kernel enlarges the table.
+fn run_full_table() {
+    std::thread::spawn(std::thread::park);
+    let status = std::fs::read_to_string("/proc/self/status").expect("the status");
+    let size = status.lines().find_map(|line| line.strip_prefix("FDSize:")).expect("the table's size");
+    let size: i32 = size.trim().parse().expect("a number");
+    for descriptor in 3..size {
+        // SAFETY: nothing in this process owns a descriptor above 2.
+        assert_eq!(unsafe { libc::dup2(0, descriptor) }, descriptor);
+    }
     for _ in std::io::stdin().lines() {
         print_time();
     }

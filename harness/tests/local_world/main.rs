@@ -63,6 +63,7 @@ const TESTS: &[(&str, Test)] = &[
     ("clock_patch_waits_for_signal_handler", clock::of_an_interrupted_reader),
     ("clock_faults_affect_forked_children", clock::of_children),
     ("clock_attaches_despite_blocked_thread", clock::of_a_stuck_thread),
+    ("clock_attaches_despite_full_descriptor_table", clock::with_a_full_table),
     ("clock_faults_affect_all_server_processes", clock_servers::all_processes),
     ("clock_fault_survives_exec_by_wrapper", clock_servers::behind_a_wrapper),
     ("pause_works_despite_blocked_thread", clock_servers::paused_while_stuck),

@@ -390,34 +390,42 @@ impl BorrowedThread<'_> {
         let mut signal = 0;
         loop {
             ptrace::resume_until_syscall(tid, signal).map_err(trace_error)?;
-            signal = match session.await_stop(tid)? {
-                Some(Stop::SystemCall) if program_counter(&current()?) == end => break,
+            signal = match self.until_stopped(|| session.await_stop(tid))? {
+                Stop::SystemCall if program_counter(&current()?) == end => break,
                 // Continue past other system calls and group stops.
-                Some(Stop::SystemCall | Stop::Interrupt) => 0,
-                Some(Stop::Signal(libc::SIGSTOP)) => libc::SIGSTOP,
+                Stop::SystemCall | Stop::Interrupt => 0,
+                Stop::Signal(libc::SIGSTOP) => libc::SIGSTOP,
                 // All signals other than faults are blocked.
-                Some(Stop::Signal(_)) => {
+                Stop::Signal(_) => {
                     return Err(ClockError::Vdso {
                         pid: session.pid,
                         reason: "its functions crash when called",
                     });
                 }
-                None => return Err(self.stop_error()),
             };
         }
         // Finish the call and stop at a point where the kernel can restart the interrupted one.
         ptrace::interrupt(tid).and_then(|()| ptrace::resume(tid, 0)).map_err(trace_error)?;
-        if !session.await_interrupt(tid)? {
-            return Err(self.stop_error());
-        }
+        self.until_stopped(|| Ok(session.await_interrupt(tid)?.then_some(())))?;
         self.is_stopped = true;
         Ok(registers::result(&current()?))
     }
 
-    fn stop_error(&self) -> ClockError {
-        match thread_state(self.session.pid, self.tid) {
-            ThreadState::Gone => ClockError::Gone { pid: self.session.pid },
-            _ => unresponsive(self.session.pid),
+    /// Repeats `wait` until the session's deadline. Even a quick system call can be uninterruptible for
+    /// some milliseconds, as when the table of descriptors grows.
+    fn until_stopped<T>(&self, wait: impl Fn() -> Result<Option<T>, ClockError>) -> Result<T, ClockError> {
+        let pid = self.session.pid;
+        loop {
+            if let Some(stop) = wait()? {
+                return Ok(stop);
+            }
+            if thread_state(pid, self.tid) == ThreadState::Gone {
+                return Err(ClockError::Gone { pid });
+            }
+            if Instant::now() >= self.session.deadline.get() {
+                return Err(unresponsive(pid));
+            }
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
