@@ -67,9 +67,10 @@ fn instruction(code: &[u8]) -> Option<usize> {
         [0x50..=0x57, ..] => Some(1),            // push
         [0x41, 0x50..=0x57, ..] => Some(2),      // push r8 to r15
         [0x89 | 0x8b | 0x31 | 0x85, operands, ..] if registers(operands) => Some(2), // mov, xor, test
-        [0x48..=0x4f, 0x89 | 0x8b | 0x63, operands, ..] if registers(operands) => Some(3), // mov, movsxd
+        // The same and movsxd, with a prefix for 64 bits or for r8 to r15.
+        [0x40..=0x4f, 0x89 | 0x8b | 0x31 | 0x85 | 0x63, operands, ..] if registers(operands) => Some(3),
         [0x83, operands, _, ..] if registers(operands) => Some(3), // cmp, sub, and
-        [0x48 | 0x49, 0x83, operands, _, ..] if registers(operands) => Some(4), // the same, 64 bits
+        [0x40..=0x4f, 0x83, operands, _, ..] if registers(operands) => Some(4), // the same, with a prefix
         _ => None,
     }
 }
@@ -85,13 +86,16 @@ mod tests {
         assert_eq!(movable(&plain), Some(6));
         let branch_protected = [0xf3, 0x0f, 0x1e, 0xfa, 0x55, 0x48, 0x89, 0xe5];
         assert_eq!(movable(&branch_protected), Some(5));
+        let argument_in_r10d = [0x55, 0x41, 0x89, 0xfa, 0x48, 0x89, 0xe5, 0x41];
+        assert_eq!(movable(&argument_in_r10d), Some(7));
     }
 
     #[test]
     fn position_dependent_prologue_falls_back_to_syscall() {
         let relative_load = [0x48, 0x8d, 0x05, 0x49, 0xe7, 0xff, 0xff];
         let branch = [0x83, 0xff, 0x17, 0x0f, 0x87, 1, 2, 3, 4];
-        for code in [&relative_load[..], &branch, &[0x55], &[]] {
+        let relative_load_into_r10d = [0x44, 0x8b, 0x15, 0x49, 0xe7, 0xff, 0xff];
+        for code in [&relative_load[..], &relative_load_into_r10d, &branch, &[0x55], &[]] {
             assert_eq!(movable(code), None, "{code:x?}");
             let through_the_kernel = clock_gettime_trampoline(0x1000, 0x2000, code);
             assert_eq!(&through_the_kernel[5..7], SYSTEM_CALL);
