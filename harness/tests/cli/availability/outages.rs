@@ -1,5 +1,7 @@
 //! `--max-outage` on stored runs.
 
+use std::ops::Range;
+
 use serde_json::json;
 
 use super::stored::{Answer, FAIL, LOAD_END, OK, Stored, Turn, during};
@@ -327,6 +329,22 @@ fn a_rare_operation_that_fails_as_often_as_the_others_has_no_outage() {
     };
     run(true).check().assert_kept();
     run(false).check().assert_broken(ANOMALY);
+}
+
+#[test]
+fn a_few_failures_in_a_row_prove_no_outage_of_reads_that_often_fail() {
+    let run = |outage: Range<u64>, in_outage: Answer, at_random: Answer| {
+        let answer = move |it: &Turn| match it.time {
+            time if it.is_read && outage.contains(&time) => in_outage,
+            time if it.is_read && time % 900 == 200 => at_random,
+            _ => OK,
+        };
+        Stored::with_limit(json!({"kind": "max-outage", "ms": 1000})).load(answer).check()
+    };
+    run(10_100..11_400, FAIL, FAIL).assert_unproven().says("reason", "too few were sent");
+    run(10_100..11_400, FAIL, OK).assert_broken(ANOMALY);
+    run(10_100..13_400, FAIL, FAIL).assert_broken(ANOMALY);
+    run(10_100..11_400, Answer::Fail(350), FAIL).assert_broken(ANOMALY);
 }
 
 #[test]

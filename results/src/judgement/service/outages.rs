@@ -26,7 +26,7 @@ const MAX_IDLE: u64 = 3 * SECOND;
 const IDLE_ON_ENDPOINTS: u64 = 5 * SECOND;
 /// At a low rate, this many requests in a row can go to a dead node by chance.
 const BY_CHANCE: usize = 20;
-/// Failures in a row that are more likely than this are no outage of their operation.
+/// Failures in a row that are more likely than this prove no outage.
 const CHANCE: f64 = 0.001;
 /// The success that ends an outage has waited for its end if it took this many times as long as usual.
 const TIMES_USUAL: u64 = 4;
@@ -40,6 +40,8 @@ pub(crate) struct Outage<'a> {
     pub(crate) until: u64,
     /// Its length if it also lasted through the pauses of the clients.
     pub(crate) at_most: u64,
+    /// The part often fails at other times too, so these few failures in a row prove no length.
+    pub(crate) may_be_chance: bool,
     /// The requests that failed or had to wait, in order.
     pub(crate) requests: Vec<&'a Request<'a>>,
     /// The successes of the part around it.
@@ -83,6 +85,7 @@ impl<'a> ServiceRecord<'a> {
         let noticed =
             if self.stated_outage().is_some() { (2 * NOTICEABLE).max(TIMES_USUAL * usual) } else { SECOND };
         let slow = noticed.min(SECOND).min(scale / 2) + own_time;
+        let stray_share = share_of_stray_failures(&requests);
         let mut outages = Vec::new();
         between_successes(&requests, slow, usual, |Gap { before, after, waits }| {
             let reach = after.map_or(end_of(waits), |after| after.to);
@@ -119,6 +122,7 @@ impl<'a> ServiceRecord<'a> {
                     to,
                     until: to,
                     at_most,
+                    may_be_chance: false,
                     requests,
                     before,
                     after,
@@ -136,6 +140,7 @@ impl<'a> ServiceRecord<'a> {
                             .max(waits[0].from),
                         until: until(waits).min(pauses.next_success(observed(waits))),
                         at_most,
+                        may_be_chance: may_be_chance(waits, stray_share, short),
                         requests: waits.iter().map(|wait| wait.request).collect(),
                         before,
                         after,
@@ -258,6 +263,20 @@ impl<'a> ServiceRecord<'a> {
 
 fn nodes_of<'a>(waits: &[Wait<'a>]) -> Option<BTreeSet<&'a str>> {
     waits.iter().map(|wait| wait.request.node()).collect()
+}
+
+/// Returns how often a failure follows a success. A whole outage adds only one to this, however long it is. One is
+/// left out, so that an outage does not explain itself.
+fn share_of_stray_failures(requests: &[&Request<'_>]) -> f64 {
+    let successes = requests.iter().filter(|it| it.is_served()).count();
+    let lapses = requests.windows(2).filter(|pair| pair[0].is_served() && !pair[1].is_served()).count();
+    lapses.saturating_sub(1) as f64 / successes.max(1) as f64
+}
+
+/// A request that waited has seen the outage itself, which no chance explains.
+fn may_be_chance(waits: &[Wait<'_>], stray_share: f64, short: u64) -> bool {
+    let are_quick = || waits.iter().all(|wait| wait.to - wait.from < short);
+    waits.len() <= BY_CHANCE && are_quick() && stray_share.powf(waits.len() as f64) > CHANCE
 }
 
 /// Returns the median latency of the successes.

@@ -25,7 +25,7 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
         Judged::new(Limit::MaxOutage { ms }, status, text).over(from, to)
     };
     let is_proven = |outage: &Outage<'_>| stalls.remainder(outage.from, outage.to) > limit;
-    let too_long = outages.iter().rev().filter(|(_, outage)| outage.to - outage.from > limit);
+    let too_long = outages.iter().rev().filter(|(_, it)| it.to - it.from > limit && !it.may_be_chance);
     // An operation is named only if no wider part has failed, and a place if it has failed for much longer.
     let worst = too_long.max_by_key(|(part, it)| {
         let length = it.to - it.from;
