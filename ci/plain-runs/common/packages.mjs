@@ -1,0 +1,1 @@
+../../bugs/common/npm/packages.mjs

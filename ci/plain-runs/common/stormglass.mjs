@@ -1,0 +1,1 @@
+../../../targets/helpers/node/stormglass.mjs
