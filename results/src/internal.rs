@@ -33,6 +33,7 @@ pub use crate::judgement::rules::recovery::recorded as recorded_recovery;
 pub use crate::judgement::rules::room::Damage;
 pub use crate::judgement::rules::unfinished::unless_temporary;
 pub use crate::judgement::rules::user_tests::failed_tests;
+pub use crate::judgement::service::overload::overload_in;
 pub use crate::judgement::service::shares::Shares;
 pub use crate::judgement::service_level::ServiceLevel;
 pub use crate::judgement::tested::{Operations, Purpose, Tested};
@@ -41,6 +42,7 @@ pub use crate::judgement::weight::{FollowUp, Weight};
 pub use crate::outputs::power_failures::power_failures;
 pub use crate::outputs::summary::markdown::fenced;
 pub use crate::record::check_results::{ENDED_AT_PROOF, OUT_OF_TIME};
+pub use crate::record::clients::{ClientsEvent, Overload};
 pub use crate::record::crash_cause::{
     CLIENT_PROGRAM, Circumstances, CrashCause, Endings, ExitEvent, Exposure, ProtocolMistake,
 };

@@ -99,7 +99,7 @@ export function coverageSection(data) {
   const isStopped = data.overview.stopped_at_proof;
   const verdict = isStopped ? badge("neutral", "stopped at a violation") : data.coverage.verdict === "thin" ? badge("unknown", "insufficient") : data.low_service ? badge("unknown", "low") : badge("valid", "sufficient");
   return card("coverage", "Coverage", verdict,
-    el("p", {class: "lead"}, isStopped ? "The violation was proven before the end of the schedule. These figures cover the run up to then." : data.coverage.reason, data.pacing.map((/** @type {string} */ text) => ` Fault timing: ${text}.`)),
+    el("p", {class: "lead"}, isStopped ? "The violation was proven before the end of the schedule. These figures cover the run up to then." : data.coverage.reason, data.reach && ` ${data.reach}`, data.pacing.map((/** @type {string} */ text) => ` Fault timing: ${text}.`)),
     data.scenarios.length > 0 && el("ul", {}, data.scenarios.map((/** @type {string} */ line) => el("li", {}, line))),
     classTable(data, checkers),
     data.bands.length > 0 && subsection(`Each fault and its effect on clients (${count(data.bands.length)})`, () => faultTable(data)),

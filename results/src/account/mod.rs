@@ -7,6 +7,7 @@
 //! | `contrast` | what was expected against what was seen |
 //! | `cause` | the messages that led to a violation |
 //! | `promise` | what was checked, and under which conditions |
+//! | `reach` | the roles that no fault broke, the longest fault, and why a run had few clients |
 //! | `room` | what the run did to the memory or storage of a user's servers |
 //! | `log_errors` | the error that a server's log repeats |
 //! | `suite_run`, `frequency` | a run in a few fields, and how often a command showed a violation |
@@ -28,6 +29,7 @@ pub(crate) mod log_step;
 pub(crate) mod maelstrom;
 pub mod overview;
 pub(crate) mod promise;
+pub(crate) mod reach;
 pub(crate) mod room;
 pub(crate) mod scenarios;
 pub(crate) mod suite_run;

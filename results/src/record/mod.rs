@@ -20,6 +20,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod check_results;
+pub(crate) mod clients;
 pub(crate) mod context;
 pub(crate) mod control;
 pub(crate) mod coverage;

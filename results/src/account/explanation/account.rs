@@ -14,6 +14,7 @@ use crate::judgement::exits::judged_log;
 use crate::judgement::failure::Failure;
 use crate::judgement::headline::{is_violation, ranked};
 use crate::judgement::kind::FailureKind;
+use crate::record::clients::clients_in_use;
 use crate::record::evidence::anomaly;
 use crate::record::nemesis::events::phase;
 use crate::record::nemesis::{Attempt, NemesisLog, ToldMove};
@@ -143,7 +144,7 @@ fn statement(failure: &Failure) -> String {
 
 fn start_of_load(record: &Record<'_>) -> Option<(u64, String)> {
     let load = record.log.phases.iter().find(|it| it.name == phase::LOAD)?;
-    let clients = counted(record.results.plan().concurrency.unwrap_or(0).into(), "client");
+    let clients = counted(clients_in_use(record.log, &record.results.plan()) as u64, "client");
     let nodes = counted(record.nodes() as u64, "node");
     Some((load.time, format!("The load begins, with {clients} on {nodes}.")))
 }

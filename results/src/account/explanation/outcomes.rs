@@ -7,6 +7,7 @@ use super::faults::{Faults, healed_at, injected};
 use super::record::Record;
 use super::{Explanation, Outcome, parts};
 use crate::account::log_step::LogStep;
+use crate::account::reach::Reach;
 use crate::judgement::low_service::LowService;
 use crate::judgement::rules::coverage::succeeded;
 use crate::judgement::rules::room;
@@ -297,6 +298,16 @@ fn has_unproven_jobs(result: &CheckerResult) -> bool {
     result.details.get("unproven_count").is_some_and(|count| *count != 0)
 }
 
+/// Suggests a partition between two roles, if those within one role met no traffic.
+fn other_links(record: &Record<'_>) -> Option<String> {
+    let partitions = record.results.coverage.faults.iter().find(|fault| fault.class == "partition")?;
+    let unbroken = Reach::of(record.log, &record.plan).never_broken;
+    let caller = record.plan.roles.iter().find(|role| !unbroken.contains(&role.name))?;
+    let called = unbroken.first().filter(|_| partitions.installed == 0 && partitions.skipped > 0)?;
+    let place = format!("{}+{called}", caller.name);
+    Some(format!("Cut links that carry traffic, as with --faults kill,pause,partition@{}", clean(&place, 80)))
+}
+
 fn unknown(record: &Record<'_>) -> Explanation {
     const MORE_LOAD: &str =
         "Look at the coverage and the errors, and run again with a longer --time-limit or other --faults";
@@ -343,10 +354,11 @@ fn unknown(record: &Record<'_>) -> Explanation {
     // More load cannot make up for a fault that this backend or machine does not have.
     let lacks_fault = !record.plan.impossible.is_empty()
         && results.coverage.faults.iter().any(|fault| fault.requested && fault.installed == 0);
+    let other_links = other_links(record);
     let more_load = match (lacks_fault, record.plan.is_simulated()) {
         (true, true) => "Remove the unavailable fault from --faults, or use real nodes",
         (true, false) => "Remove the unavailable fault from --faults, or follow `stormglass doctor`",
-        (false, _) => MORE_LOAD,
+        (false, _) => other_links.as_deref().unwrap_or(MORE_LOAD),
     };
     let (title, next) = match checker {
         Some("servers") => {

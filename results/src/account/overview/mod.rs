@@ -21,6 +21,7 @@ use serde::Serialize;
 
 use crate::account::cause::{Cause, Violation};
 use crate::account::explanation::Explanation;
+use crate::account::reach::Reach;
 use crate::account::{log_errors, room};
 use crate::judgement::claims::{self, Claim};
 use crate::judgement::disturbances::Disturbances;
@@ -96,6 +97,7 @@ pub struct Overview {
     #[serde(skip)]
     pub(crate) unexplained: Option<String>,
     pub(crate) errors: Vec<ErrorCount>,
+    pub(crate) reach: Reach,
     pub(crate) warnings: Vec<String>,
     /// The faults that took effect.
     #[serde(skip)]
@@ -200,6 +202,7 @@ impl Overview {
             due_p99_ms: due_p99_ms(&service),
             observations,
             unexplained,
+            reach: Reach::of(&log, &plan),
             errors: errors::count(service.failures(), &addresses),
             warnings,
             faults: installed.map(Fault::of).collect(),

@@ -5,6 +5,7 @@
 //! | `answers` | **start here**: the class of an answer |
 //! | `measure` | the operations that count as progress |
 //! | `wording` | the code and the words of an error |
+//! | `overload` | the errors that too many clients cause |
 //! | `guesses` | the errors that look like an application's usual refusals |
 //! | `standbys` | the refusals of a node in whose place another served |
 //! | `outages`, `pauses` | the outages of a part, each with two bounds. Limits, the summary and the metrics read them |
@@ -27,6 +28,7 @@ pub(crate) mod latency;
 pub(crate) mod measure;
 mod new_connections;
 pub(crate) mod outages;
+pub(crate) mod overload;
 mod pauses;
 mod places;
 pub(crate) mod sample;
@@ -44,6 +46,7 @@ use std::ops::Range;
 use checkers::internal::cold;
 use checkers::{EventRef, EventType, Extra, History, Name};
 
+use crate::record::clients::clients_in_use;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
 use crate::record::stored_plan::StoredPlan;
@@ -186,6 +189,8 @@ impl<'h> Request<'h> {
 pub(crate) struct ServiceRecord<'h> {
     pub(crate) log: &'h NemesisLog,
     pub(crate) plan: &'h StoredPlan,
+    /// The number of clients that took part.
+    clients: usize,
     /// In the order of their invocations. A run without a limit or a problem needs none.
     all: Vec<Request<'h>>,
     /// The failures that are probably refusals, and are not among `all`.
@@ -200,8 +205,16 @@ impl<'h> ServiceRecord<'h> {
     pub(crate) fn of(history: &'h History, log: &'h NemesisLog, plan: &'h StoredPlan) -> Self {
         let load = log.start_of(phase::LOAD).unwrap_or(u64::MAX);
         let judged = load..log.start_of(phase::FINAL_READS).unwrap_or(u64::MAX);
-        let mut record =
-            ServiceRecord { log, plan, all: Vec::new(), guessed: Vec::new(), judged, ends_unserved: false };
+        let clients = clients_in_use(log, plan);
+        let mut record = ServiceRecord {
+            log,
+            plan,
+            clients,
+            all: Vec::new(),
+            guessed: Vec::new(),
+            judged,
+            ends_unserved: false,
+        };
         let rules = ProgressRules::of(history, log);
         let is_problem = |(_, call, end): (usize, EventRef<'_>, EventRef<'_>)| {
             !answers::is_served(&end) || end.time.saturating_sub(call.time) >= NOTICEABLE

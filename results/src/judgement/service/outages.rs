@@ -187,7 +187,7 @@ impl<'a> ServiceRecord<'a> {
     fn has_most_clients(&self, waits: &[Wait<'_>]) -> bool {
         let blocking = waits.iter().filter(|wait| !wait.request.is_left_behind);
         let clients: BTreeSet<u32> = blocking.map(|wait| wait.request.client).collect();
-        2 * clients.len() > self.plan.concurrency.unwrap_or(0) as usize
+        2 * clients.len() > self.clients
     }
 
     /// Returns the time without a request after which nothing is known about a part.
@@ -211,7 +211,7 @@ impl<'a> ServiceRecord<'a> {
     /// Returns whether a few requests waited at some nodes, while another node was only not asked. That node must
     /// have served beside them, which a replica that takes over has not.
     fn spares_a_node(&self, requests: &[&Request<'_>], waits: &[Wait<'_>], nodes: usize) -> bool {
-        let few = BY_CHANCE.max(2 * self.plan.concurrency.unwrap_or(0) as usize);
+        let few = BY_CHANCE.max(2 * self.clients);
         let Some((stuck, first)) = nodes_of(waits).zip(waits.first()) else { return false };
         if waits.len() > few || 2 * stuck.len() > nodes {
             return false;

@@ -48,7 +48,7 @@ struct Freeze {
 pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freezes) -> Vec<Unsent> {
     // At full speed, nothing is due.
     let Some(rate) = record.plan.rate.filter(|rate| *rate > 0.0) else { return Vec::new() };
-    let clients = record.plan.concurrency.unwrap_or(0) as usize;
+    let clients = record.clients;
     let span = sent.first().zip(sent.last()).map_or(0, |(first, last)| last.from - first.from);
     let of_all = freezes(record, sent, which, clients, |_| true);
     let frozen: u64 = of_all.iter().map(|freeze| freeze.to - freeze.from).sum();

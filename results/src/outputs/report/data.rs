@@ -211,6 +211,7 @@ fn assemble(
     let pacing = log.first::<PacingEvent>().map(|pacing| pacing.notes);
     data["scenarios"] = json!(crate::account::scenarios::lines_of_run(results));
     data["pacing"] = trimmed(&json!(pacing.unwrap_or_default()), SMALL);
+    data["reach"] = json!(overview.reach.sentence());
     data["logs"] = logs.iter().map(|log| log.json(scale)).collect();
     data["context"] = trimmed(&json!(crate::record::context::Context::of_results(results)), PROSE);
     data["expected_failure"] = crate::account::frequency::is_expected_failure(results).into();

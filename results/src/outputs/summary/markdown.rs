@@ -127,7 +127,9 @@ impl FullSummary<'_> {
             out.push('\n');
             return self.write_outage_table(out);
         }
-        let _ = writeln!(out, "Coverage: {}\n", markdown(&coverage.reason, 1000));
+        let sentences = [Some(coverage.reason.clone()), self.overview.reach.sentence()];
+        let text = Vec::from_iter(sentences.into_iter().flatten()).join(" ");
+        let _ = writeln!(out, "Coverage: {}\n", markdown(&text, 1500));
         if !coverage.faults.is_empty() {
             out.push_str(
                 "| fault | requested | injected | skipped | indeterminate | healed | served meanwhile \

@@ -236,7 +236,16 @@ impl FullSummary<'_> {
             CoverageVerdict::Thin if is_said(&coverage.reason) => "insufficient".to_owned(),
             CoverageVerdict::Thin => format!("insufficient: {}", coverage.reason),
         };
-        screen.row("coverage", [verdict], 2);
+        let reach = self.overview.reach.phrases();
+        match coverage.verdict {
+            CoverageVerdict::Sufficient => {
+                screen.row("coverage", [[vec![verdict], reach].concat().join("; ")], 4)
+            }
+            CoverageVerdict::Thin => {
+                let reach = Some(reach.join("; ")).filter(|it| !it.is_empty());
+                screen.row("coverage", [verdict].into_iter().chain(reach), 3);
+            }
+        }
         let has_all = screen.detail.has_all_faults;
         let faults = coverage.faults.iter().filter(|fault| has_all || is_irregular(fault)).map(|fault| {
             fault_line(&self.fault_name(&fault.class), fault, Served::under(&fault.class, results))
