@@ -110,7 +110,10 @@ impl Plan {
         plan.workload = self.workload.clone();
         plan.settings = self.settings.clone();
         plan.nodes = self.nodes.clone();
-        plan.concurrency = self.concurrency;
+        if plan.concurrency != self.concurrency {
+            plan.concurrency = self.concurrency;
+            plan.first_clients = self.concurrency;
+        }
         plan.rate = self.rate;
         plan.time_limit = self.time_limit;
         plan.fault_classes = self.fault_classes.iter().map(|class| class.current()).collect();

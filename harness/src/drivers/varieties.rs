@@ -5,19 +5,8 @@ use std::collections::BTreeSet;
 use results::internal::NO_FAULTS;
 use results::nemesis::{NemesisLog, Outcome};
 
+use crate::faults::choice::variety;
 use crate::faults::{FaultClass, PartitionKind};
-
-/// Returns `class:variety`, or the class if it has no varieties.
-pub(crate) fn variety(class: &str, kind: Option<&str>) -> String {
-    let has_varieties = |class: FaultClass| {
-        use FaultClass::*;
-        matches!(class, Partition | Command | Drill | Rolling) || !class.varieties().is_empty()
-    };
-    match kind.filter(|_| FaultClass::named(class).is_some_and(has_varieties)) {
-        Some(kind) => format!("{class}:{kind}"),
-        None => class.to_owned(),
-    }
-}
 
 /// Returns the varieties that may have taken effect by `time`.
 pub(crate) fn varieties_until(log: &NemesisLog, time: u64) -> Vec<String> {

@@ -4,6 +4,7 @@
 mod backend;
 mod backoff;
 mod client;
+mod concurrency;
 pub(crate) mod consent;
 pub(crate) mod driven;
 pub(crate) mod endpoints;
@@ -43,7 +44,7 @@ use crate::engine::backend::{Backend, BackendKind};
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
 use crate::engine::flags::shell::{quote, shell_words};
-use crate::engine::flags::{Concurrency, RunArgs, rerun};
+use crate::engine::flags::{RunArgs, rerun};
 use crate::engine::secrets::{Secrets, mask_secret};
 use crate::engine::workload_file::Custom;
 use crate::faults::{FaultClass, Schedule};
@@ -53,8 +54,6 @@ pub(crate) use options::{typed_options, workload_option};
 pub use record::FORMAT;
 use workload::Chosen;
 
-/// More clients than this would measure the machine, not the system.
-const MAX_CONCURRENCY: u32 = 10_000;
 /// Recovery and the final reads need operations from every client, which would take days at a lower rate.
 pub(crate) const MIN_RATE: f64 = 0.01;
 
@@ -75,10 +74,14 @@ pub(crate) struct Plan {
     pub(crate) nodes: Vec<String>,
     /// The number of client threads.
     pub(crate) concurrency: u32,
+    /// How many of them work from the start. The load adds the others as far as the system serves them.
+    pub(crate) first_clients: u32,
     /// Operations per second across all clients; 0 means unlimited.
     pub(crate) rate: f64,
     /// The duration of the load phase.
     pub(crate) time_limit: Duration,
+    /// Whether the user or a search has chosen it. Otherwise the load goes on until the first round is complete.
+    pub(crate) has_time_limit: bool,
     /// The number of operations that must complete before the load may end.
     pub(crate) min_operations: u64,
     /// The standard fault classes that must take effect for the run to be `valid`.
@@ -240,18 +243,7 @@ impl Plan {
         let limits =
             limits::stated(&args.limits, [&limits_of_options, &limits_of_target], target.as_ref(), serving)?;
         limits::check_timeout(&limits, args.op_timeout)?;
-        let concurrency = match args.concurrency {
-            Concurrency::Clients(count) => u64::from(count),
-            Concurrency::PerNode(count) => u64::from(count) * serving_nodes as u64,
-        };
-        let concurrency = match u32::try_from(concurrency) {
-            Ok(count) if count <= MAX_CONCURRENCY => count,
-            _ => {
-                return bad(format!(
-                    "--concurrency: {concurrency} clients exceed the maximum of {MAX_CONCURRENCY}"
-                ));
-            }
-        };
+        let first_clients = concurrency::stated(args.concurrency, serving_nodes)?;
         if !args.rate.is_finite() || args.rate < 0.0 {
             return bad(format!("--rate {}: expected operations per second, or 0 for no limit", args.rate));
         }
@@ -273,8 +265,14 @@ impl Plan {
         {
             return Err(PlanError::Missing(missing));
         }
-        let (workload, custom) = workload.validated(target.as_ref(), &options, concurrency, has_programs)?;
-        workload::check_clients(workload.as_ref(), concurrency, target.serving_nodes(nodes.len()))?;
+        let (workload, custom) =
+            workload.validated(target.as_ref(), &options, first_clients, has_programs)?;
+        workload::check_clients(workload.as_ref(), first_clients, target.serving_nodes(nodes.len()))?;
+        let is_fixed = scenarios.is_some() || custom.as_ref().is_some_and(|it| it.workload.assigns_clients());
+        let concurrency = match is_fixed {
+            true => first_clients,
+            false => concurrency::most(first_clients, args, capabilities, workload.as_ref(), &limits),
+        };
         let scenarios =
             scenarios.map(|it| scenarios::configured(it, &settings, args, concurrency)).transpose()?;
         let resilience = args.resilience.clone();
@@ -286,6 +284,8 @@ impl Plan {
             nodes: &nodes,
             backend_kind,
             clients: concurrency,
+            first_clients,
+            limits: &limits,
             options: &options,
             sequences: &sequences,
             has_jobs: workload.requires().contains(&Capability::Jobs),
@@ -297,7 +297,7 @@ impl Plan {
             seed,
         };
         let mut fault_plan = faults::plan(args, &cluster)?;
-        let has_own_faults = faults::optional_roles::add(&mut fault_plan, &limits, args, &cluster);
+        let has_own_faults = faults::optional_roles::add(&mut fault_plan, args, &cluster);
         let claims_optional_roles =
             has_own_faults || !args.limits.serves_without.is_empty() && !args.is_driven;
         let refusal = faults::refusal::reason(&fault_plan, &cluster);
@@ -344,8 +344,10 @@ impl Plan {
             settings,
             nodes,
             concurrency,
+            first_clients,
             rate: args.rate,
             time_limit: args.time_limit,
+            has_time_limit: args.has_time_limit(),
             min_operations: args.min_operations.unwrap_or(0),
             fault_classes: fault_plan.classes,
             named_fault_classes: fault_plan.named_classes,
@@ -426,6 +428,12 @@ impl Plan {
     /// Returns the number of nodes that serve clients. They are the first nodes.
     pub(crate) fn serving_nodes(&self) -> usize {
         self.target.serving_nodes(self.nodes.len())
+    }
+
+    /// Returns how long the load lasts if no fault has to wait.
+    pub(crate) fn usual_load(&self) -> Duration {
+        let first_round = Duration::from_millis(self.schedule.first_round_end_ms());
+        if self.has_time_limit { self.time_limit } else { self.time_limit.max(first_round) }
     }
 
     /// Returns the options for the workload's generators.

@@ -12,6 +12,7 @@
 //! | [`shape`] | the shapes of partitions |
 //! | [`spec`], `entry` | the syntax of `--faults` |
 //! | [`profile`] | predefined sets of faults |
+//! | [`choice`] | the faults that a target promises to survive |
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
 //! | `trigger` | the events that a step can wait for |
 //! | `call_links` | the connections on which a step waits for a network call |
@@ -48,6 +49,7 @@
 //!   whole links, in `harness/network/src/switch/shaper.rs`.
 
 pub(crate) mod call_links;
+pub(crate) mod choice;
 pub(crate) mod class;
 pub(crate) mod entry;
 #[cfg(test)]

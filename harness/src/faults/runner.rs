@@ -124,7 +124,7 @@ use named_processes::NamedProcesses;
 use node_faults::NodeFaults;
 pub(crate) use on_demand::Demanded;
 use outcome::{Healing, Injection, failure};
-pub(crate) use pacer::{MAX_EXTENSION, Pacing};
+pub(crate) use pacer::{FIRST_ROUND_LIMIT, MAX_EXTENSION, Pacing};
 use partitions::Partitions;
 use parts::Parts;
 use processes::Processes;

@@ -1,9 +1,12 @@
 //! Fault schedules: when each fault starts and how long it lasts.
 //!
 //! A schedule is a pure function of its options and the seed (`draw`). It is stored with the run, and
-//! `--schedule` replays it (`read`).
+//! `--schedule` replays it (`read`). A default run begins with a [`first_round`], and `conflicts` moves a fault that
+//! another one would make impossible.
 
+mod conflicts;
 mod draw;
+pub(crate) mod first_round;
 mod numbers;
 pub(crate) mod read;
 
@@ -79,6 +82,9 @@ pub(crate) struct Step {
     /// Whether the step waits until every client and worker has worked since the last fault, as a drawn one does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) awaits_recovery: bool,
+    /// Set on the steps of the [`first_round`]. If time is short, those with the highest numbers are left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_round_rank: Option<u8>,
     /// If it is not 0, the clients send nothing during the fault, and for this long before and after it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) idle_ms: u64,
@@ -112,6 +118,7 @@ impl Step {
             effect_within_ms: None,
             optional: false,
             awaits_recovery: false,
+            first_round_rank: None,
             idle_ms: 0,
             keep_data: false,
             among: None,
@@ -123,6 +130,20 @@ impl Step {
     pub(crate) fn usual_end_ms(&self) -> u64 {
         let wait = self.effect_within_ms.unwrap_or(0) / EFFECT_PATIENCE;
         self.at_ms.saturating_add(self.for_ms).saturating_add(wait)
+    }
+
+    /// Returns how long the step usually takes, with the time for which it keeps the clients idle.
+    pub(crate) fn usual_length_ms(&self) -> u64 {
+        (self.usual_end_ms() - self.at_ms).saturating_add(self.idle_ms.saturating_mul(2))
+    }
+
+    pub(crate) fn is_in_first_round(&self) -> bool {
+        self.first_round_rank.is_some()
+    }
+
+    /// Returns whether the step waits for every client and worker, even in a schedule from a file.
+    pub(crate) fn always_awaits_parts(&self) -> bool {
+        self.awaits_recovery || self.is_in_first_round()
     }
 
     /// Returns whether the step runs before the deployment.
@@ -234,6 +255,12 @@ impl Schedule {
     /// Puts the steps in the order of a drawn schedule. Those from a file can be in any order.
     pub(crate) fn sort(&mut self) {
         self.steps.sort_by_key(|step| (step.at_ms, !step.fault.is_standard()));
+    }
+
+    /// Returns when the first round usually ends, or 0 without one.
+    pub(crate) fn first_round_end_ms(&self) -> u64 {
+        let steps = self.steps.iter().filter(|step| step.is_in_first_round());
+        steps.map(|step| step.at_ms.saturating_add(step.usual_length_ms())).max().unwrap_or(0)
     }
 
     /// Returns the fault of each step.

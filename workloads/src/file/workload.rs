@@ -9,6 +9,7 @@ use checkers::internal::Keys;
 use serde_json::Value as Json;
 
 use super::check::{Check, Origin, Program};
+use super::clients::Clients;
 use super::compile::Compiled;
 use super::error::FileError;
 use super::field::{self, FIELDS, Field, Location, Parsed};
@@ -159,6 +160,19 @@ impl FileWorkload {
     /// Returns the program that generates the load.
     pub fn generator_program(&self) -> Option<&Program> {
         self.run.file.generator.as_ref()
+    }
+
+    /// Returns whether the workload gives work to particular clients, so that it needs all of them.
+    #[doc(hidden)]
+    pub fn assigns_clients(&self) -> bool {
+        let assigns = |phase: Phase| {
+            self.run.file.steps(phase).iter().any(|step| {
+                let is_for_each = step.each.is_some() && !matches!(phase, Phase::Final);
+                is_for_each || !matches!(step.clients, Clients::All | Clients::OnePerNode)
+            })
+        };
+        self.generator_program().is_some()
+            || [Phase::Setup, Phase::Load, Phase::Final].into_iter().any(assigns)
     }
 
     /// Returns the programs that check the history.

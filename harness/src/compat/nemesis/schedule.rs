@@ -92,10 +92,14 @@ impl Schedule {
 
     /// Returns the program's schedule with these steps, and with what [`Schedule::of`] left out of `whole`.
     pub(crate) fn completed_by(&self, whole: &faults::Schedule) -> faults::Schedule {
-        let delays: BTreeMap<u64, u64> = whole.steps.iter().map(|step| (step.id, step.delay_ms)).collect();
+        let built: BTreeMap<u64, &faults::Step> = whole.steps.iter().map(|step| (step.id, step)).collect();
         let mut schedule = faults::Schedule::new(self.current().steps);
         for step in &mut schedule.steps {
-            step.delay_ms = delays.get(&step.id).copied().unwrap_or(0);
+            let Some(built) = built.get(&step.id) else { continue };
+            step.delay_ms = built.delay_ms;
+            step.first_round_rank = built.first_round_rank;
+            step.effect_within_ms = built.effect_within_ms;
+            step.idle_ms = built.idle_ms;
         }
         schedule.steps.extend(whole.steps.iter().filter(|step| released((*step).clone()).is_none()).cloned());
         schedule.sort();

@@ -8,7 +8,7 @@ use results::internal::{Cell, ClassAttempts, FaultEffect, Hunt, NO_FAULTS};
 use results::nemesis::events::phase;
 use results::nemesis::{Attempt, NemesisLog, Outcome};
 
-use crate::drivers::varieties::variety;
+use crate::faults::choice::variety;
 use crate::faults::spec::CUSTOM;
 use crate::faults::{FaultClass, PartitionKind};
 

@@ -2,9 +2,9 @@
 
 use workloads::Capability;
 
-use super::choice::{Choice, OWN_LENGTH, POWER_FAILURE, on_nodes};
 use super::menu::Menu;
 use super::roles;
+use crate::faults::choice::{Choice, OWN_LENGTH, POWER_FAILURE, on_nodes};
 use crate::faults::kinds::network::RESET;
 use crate::faults::{FaultClass, FaultSpec, JobPoint, NodeSelector, PartitionKind, Trigger};
 

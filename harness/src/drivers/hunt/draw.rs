@@ -23,7 +23,6 @@ use results::internal::{Measured, NO_FAULTS};
 use workloads::Capability;
 
 use super::appeal::Appeal;
-use super::choice::{Choice, POWER_FAILURE, on_nodes};
 use super::classics::Classic;
 use super::menu::Menu;
 use super::roles;
@@ -31,6 +30,7 @@ use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
 use crate::engine::flags::Concurrency;
 use crate::engine::plan::Plan;
+use crate::faults::choice::{Choice, POWER_FAILURE, on_nodes};
 use crate::faults::kinds::network::HOLDS_LINKS;
 use crate::faults::{FaultClass, FaultSpec, JobPoint, NodeSelector, PartitionKind, Pattern, Trigger};
 

@@ -12,7 +12,6 @@ use results::store::file::NODES;
 use sha2::{Digest, Sha256};
 
 use super::Hunter;
-use super::choice::on_nodes;
 use super::issue::{self, Issue, LAST};
 use super::store::SCRATCH;
 use crate::drivers::failure_search::pool::{self, Order};
@@ -24,6 +23,7 @@ use crate::drivers::failure_search::shrink::{Best, CrashLoops, Shrinker, case, s
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::RUN;
 use crate::engine::secrets::Secrets;
+use crate::faults::choice::on_nodes;
 use crate::faults::runner::{KEPT_DATA, copy_data};
 use crate::faults::{Fault, FaultClass};
 

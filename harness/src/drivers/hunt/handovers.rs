@@ -8,11 +8,11 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::appeal::Appeal;
-use super::choice::{Choice, POWER_FAILURE, on_nodes};
 use super::draw::{Drawer, Drawn, Keys, Style, log_uniform, time};
 use super::trials::{LEAD, ms};
 use crate::engine::flags::{Concurrency, RunArgs};
 use crate::engine::plan::Plan;
+use crate::faults::choice::{Choice, POWER_FAILURE, on_nodes};
 use crate::faults::schedule::EFFECT_PATIENCE;
 use crate::faults::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Step};
 

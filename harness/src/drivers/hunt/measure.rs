@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::appeal::Appeal;
-use super::choice::on_nodes;
 use super::draw::{Drawer, Drawn};
+use crate::faults::choice::on_nodes;
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeSelector, PartitionKind, Step};
 
 /// The first fault lasts this long. A system that shows no failover in it gets the long one.
@@ -117,8 +117,8 @@ mod tests {
     use results::internal::Measured;
 
     use super::*;
-    use crate::drivers::hunt::choice::Choice;
     use crate::drivers::hunt::menu::tests::prepared;
+    use crate::faults::choice::Choice;
 
     #[test]
     fn a_failover_is_measured_only_with_a_fault_that_is_allowed() {

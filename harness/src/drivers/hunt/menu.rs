@@ -8,9 +8,6 @@ use serving::internal::shuffle::Deed;
 use targets::adapter::HuntSettings;
 use targets::internal::Role;
 
-use super::choice::{
-    ANY_LENGTH, Choice, FOR_CLIENT_LIBRARIES, FOR_CLIENT_PROGRAMS, OWN_LENGTH, Varieties, on_nodes,
-};
 use crate::drivers::failure_search::activity::role_row;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
@@ -18,6 +15,9 @@ use crate::engine::deployment::target_of;
 use crate::engine::doctor;
 use crate::engine::lookup::PlanError;
 use crate::engine::plan::Plan;
+use crate::faults::choice::{
+    ANY_LENGTH, Choice, FOR_CLIENT_LIBRARIES, FOR_CLIENT_PROGRAMS, OWN_LENGTH, Varieties, on_nodes,
+};
 use crate::faults::kinds::network::HOLDS_MESSAGES;
 use crate::faults::spec::{FaultError, NamedSpec, counterpart};
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, PartitionKind, Pattern};

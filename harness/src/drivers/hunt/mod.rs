@@ -2,7 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `choice`, `menu` | one fault that a hunt can choose; the workloads and faults to choose from |
+//! | `menu` | the workloads and faults to choose from |
 //! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
 //! | `classics` | the runs that come before the drawn ones |
 //! | `shuffles` | the runs that decide about single events |
@@ -33,7 +33,6 @@
 
 mod appeal;
 mod attendant;
-mod choice;
 mod classics;
 mod deadline;
 mod display;

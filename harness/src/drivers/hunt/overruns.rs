@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::choice::Choice;
+use crate::faults::choice::Choice;
 
 /// No real fault keeps its length exactly.
 const TOLERANCE: f64 = 1.1;

@@ -5,8 +5,8 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use targets::internal::Role;
 
-use super::choice::{Choice, OWN_LENGTH, on_nodes};
 use super::menu::Menu;
+use crate::faults::choice::{Choice, OWN_LENGTH, on_nodes};
 use crate::faults::{FaultClass, FaultSpec, PartitionKind};
 
 /// The share of faults that get a role. The others select among all nodes, and so hit several roles at once.

@@ -5,12 +5,12 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serving::internal::shuffle::Deed;
 
-use super::choice::Choice;
 use super::draw::{Drawer, Drawn, Keys, log_uniform, round, time};
 use super::menu::Menu;
 use crate::engine::flags::{Concurrency, RunArgs};
 use crate::engine::plan::Plan;
 use crate::faults::FaultClass;
+use crate::faults::choice::Choice;
 
 /// The random stream of the flags.
 const STREAM: u64 = 201;

@@ -11,11 +11,11 @@ use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
-use super::choice::{Choice, POWER_FAILURE, on_nodes};
 use super::classics::{self, Classic, isolation};
 use super::draw::{Drawer, log_uniform, time};
 use super::menu::Menu;
 use crate::drivers::failure_search::scenario::Scenario;
+use crate::faults::choice::{Choice, POWER_FAILURE, on_nodes};
 use crate::faults::schedule::EFFECT_PATIENCE;
 use crate::faults::{Fault, FaultClass, NodeSelector, PartitionKind, Step};
 

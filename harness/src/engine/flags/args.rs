@@ -21,6 +21,9 @@ use crate::faults::{Schedule, Trigger};
 
 /// The rate of a run without `--rate`.
 pub(crate) const DEFAULT_RATE: f64 = 1000.0;
+/// The defaults of `--time-limit` and `--concurrency`.
+const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
+const DEFAULT_CONCURRENCY: Concurrency = Concurrency::PerNode(2);
 
 fn timeout_scope() -> impl TypedValueParser<Value = TimeoutScope> {
     let names = [TimeoutScope::WithoutFault, TimeoutScope::Any].map(TimeoutScope::name);
@@ -59,6 +62,9 @@ pub(crate) struct RunArgs {
     #[arg(short, long, value_name = "NAME", help_heading = "Workload")]
     pub(crate) workload: Option<String>,
     /// Number of clients: `10` in total, or `2n` for two per node
+    ///
+    /// Without this flag, a system that Stormglass starts gets further clients before the first fault, up to
+    /// ten in all, as long as it serves them.
     #[arg(short, long, default_value = "2n", value_name = "N", help_heading = "Workload")]
     pub(crate) concurrency: Concurrency,
     /// Operations per second across all clients; 0 means unlimited
@@ -76,7 +82,8 @@ pub(crate) struct RunArgs {
     /// Duration of the workload, such as `500ms`, `30s` or `5m`
     ///
     /// The workload runs up to 60s longer if the system recovers too slowly for every requested fault to
-    /// be injected in time.
+    /// be injected in time. Without this flag, it also runs until the first round of the default faults is
+    /// complete, for at most 90s.
     #[arg(short, long, default_value = "30s", value_parser = duration, value_name = "TIME", help_heading = "Workload")]
     pub(crate) time_limit: Duration,
     /// Continue past --time-limit, by at most 60s, until N operations have completed
@@ -252,6 +259,30 @@ pub(crate) struct RunArgs {
     /// Write a JUnit report to FILE, with one test that passes if the exit code is 0
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     pub(crate) junit: Option<PathBuf>,
+}
+
+impl RunArgs {
+    /// Returns whether the user or a search has chosen the length of the load.
+    pub(crate) fn has_time_limit(&self) -> bool {
+        self.given.time_limit || self.time_limit != DEFAULT_TIME_LIMIT
+    }
+
+    /// Returns whether the user or a search has chosen the number of clients.
+    pub(crate) fn has_concurrency(&self) -> bool {
+        self.given.concurrency || self.concurrency != DEFAULT_CONCURRENCY
+    }
+
+    /// Returns whether the faults come from a file or from a search.
+    pub(crate) fn has_schedule(&self) -> bool {
+        self.schedule.is_some() || self.replayed.is_some()
+    }
+
+    /// Returns whether no flag chooses the faults or their timing.
+    pub(crate) fn has_default_faults(&self) -> bool {
+        let is_chosen = self.faults.is_some() || !self.grudge.is_empty() || self.has_schedule();
+        let is_timed = self.when.is_some() || self.at_elections || !self.fault_interval.is_zero();
+        !is_chosen && !is_timed && self.profile.is_none_or(|profile| profile == Profile::Default)
+    }
 }
 
 /// The SSH settings for the hosts given with `--node`.

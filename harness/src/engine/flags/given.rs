@@ -3,15 +3,22 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 
-/// Whether each flag was given whose default depends on the workload.
+/// Whether each flag was given that means something else when it is left out.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Given {
     pub(crate) op_timeout: bool,
+    pub(crate) concurrency: bool,
+    pub(crate) time_limit: bool,
 }
 
 impl FromArgMatches for Given {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        Ok(Given { op_timeout: matches.value_source("op_timeout") == Some(ValueSource::CommandLine) })
+        let is_given = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+        Ok(Given {
+            op_timeout: is_given("op_timeout"),
+            concurrency: is_given("concurrency"),
+            time_limit: is_given("time_limit"),
+        })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {

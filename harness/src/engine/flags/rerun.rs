@@ -12,6 +12,7 @@ use super::args::RunArgs;
 use super::defaults::default_nodes;
 use super::shell::shell_words;
 use super::values::{self, FieldValues};
+use crate::engine::backend::BackendKind;
 use crate::engine::lookup::target_by_name;
 
 const RUN: &str = "run";
@@ -39,13 +40,34 @@ pub(crate) fn parse<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<RunA
 /// Returns the arguments of `stormglass run` that parse to `args`. Omits default values and the flags that
 /// only affect terminal output or monitoring.
 pub(crate) fn arguments(args: &RunArgs) -> Vec<String> {
-    let mut words = spell_all(&values::of_run(args));
+    let fields = values::of_run(args);
+    let mut words = spell_all(&fields);
+    for (id, values) in fields.iter().filter(|field| DEFAULTS.contains(field)) {
+        if differs_from_its_absence(id, args) {
+            words.extend(values.iter().flat_map(|value| spell(definition_of(id), value)));
+        }
+    }
     // Scenarios have another default.
     let flag = "--op-timeout".to_owned();
     if args.given.op_timeout && !words.contains(&flag) && has_scenarios(&args.target) {
         words.extend([flag, format!("{}s", args.op_timeout.as_secs())]);
     }
     words
+}
+
+/// Returns whether the flag was given with its default value, and the run would be another without it.
+fn differs_from_its_absence(id: &str, args: &RunArgs) -> bool {
+    let matters = match id {
+        "concurrency" => args.given.concurrency && !args.has_schedule(),
+        "time_limit" => args.given.time_limit && (args.has_default_faults() || args.schedule.is_some()),
+        _ => false,
+    };
+    let is_simulated = args.backend == Some(BackendKind::Simulated);
+    matters && !is_simulated && args.endpoint.is_empty()
+}
+
+fn definition_of(id: &str) -> &'static Arg {
+    DEFINITIONS.iter().find(|arg| arg.get_id() == id).expect("each field is an argument")
 }
 
 fn has_scenarios(target: &str) -> bool {
@@ -61,8 +83,7 @@ pub(crate) fn all_arguments(args: &RunArgs) -> Vec<String> {
 fn spell_all(fields: &FieldValues) -> Vec<String> {
     let mut words = Vec::new();
     for (id, values) in fields.iter().filter(|field| !DEFAULTS.contains(field)) {
-        let arg = DEFINITIONS.iter().find(|arg| arg.get_id() == id).expect("each field is an argument");
-        words.extend(values.iter().flat_map(|value| spell(arg, value)));
+        words.extend(values.iter().flat_map(|value| spell(definition_of(id), value)));
     }
     words
 }
@@ -87,6 +108,8 @@ fn shortened(command: &str) -> Option<String> {
     let words = shlex::split(command)?;
     let (start, rest) = words.split_at_checked(2).filter(|(start, _)| start[1] == "run")?;
     let mut args = parse(rest.iter().map(String::as_str)).ok()?;
+    args.given.concurrency = false;
+    args.given.time_limit = false;
     // The default size of a target file is unknown, because the file may have changed.
     if let Some(target) =
         targets::internal::built_in_targets().iter().find(|target| target.name() == args.target)
@@ -163,7 +186,14 @@ mod tests {
 
     #[test]
     fn omits_defaults_and_output_flags() {
-        assert_eq!(rebuild("t -c 2n -t 30000ms --fault-interval auto --out runs --json -q"), "t");
+        assert_eq!(rebuild("t -r 1000 --fault-interval auto --out runs --json -q"), "t");
+    }
+
+    #[test]
+    fn keeps_a_default_value_only_where_its_absence_means_something_else() {
+        assert_eq!(rebuild("t -c 2n -t 30000ms"), "t --concurrency 2n --time-limit 30s");
+        assert_eq!(rebuild("t -t 30s -f kill"), "t --faults kill");
+        assert_eq!(rebuild("t -c 2n -t 30s --backend simulated"), "t --backend simulated");
     }
 
     #[test]

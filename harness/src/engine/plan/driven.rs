@@ -219,6 +219,8 @@ impl Plan {
             nodes: &self.nodes,
             backend_kind: self.backend.kind(),
             clients: self.all_clients(),
+            first_clients: self.all_clients(),
+            limits: &self.limits,
             has_programs: driven.has_workload() && self.has_client_program() && args.when.is_none(),
             seed: args.seed.unwrap_or(0).wrapping_add(number),
             options: &self.options,

@@ -5,6 +5,7 @@ mod connections;
 pub(super) mod containers;
 mod definitions;
 mod file_points;
+mod first_round;
 pub(super) mod optional_roles;
 mod places;
 mod processes;
@@ -20,6 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use network::address::MAX_LANES;
+use results::internal::Limit;
 use targets::TargetOptions;
 use targets::adapter::Adapter;
 
@@ -109,6 +111,9 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) nodes: &'a [String],
     pub(super) backend_kind: BackendKind,
     pub(super) clients: u32,
+    /// The clients that certainly take part. The load adds the others if it can.
+    pub(super) first_clients: u32,
+    pub(super) limits: &'a [Limit],
     /// Whether the clients are client programs.
     pub(super) has_programs: bool,
     pub(super) seed: u64,
@@ -358,7 +363,7 @@ fn drawn(
         time_limit: args.time_limit,
         after: triggers::trigger(args),
         most_at_once: args.max_faults.map(|most| most as usize).or(profile.most_at_once()),
-        clients,
+        clients: cluster.first_clients,
         has_primaries: target.about().elects_primary,
         impossible: not_drawn(cluster, is_profile),
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
@@ -371,12 +376,18 @@ fn drawn(
     let left_out = |schedule: &Schedule| -> Vec<&String> {
         asked.iter().filter(|name| !contains(schedule, name)).collect()
     };
-    let mut interval = args.fault_interval;
-    if interval.is_zero() {
-        let fits = |interval: &Duration| left_out(&draw(*interval)).is_empty();
-        interval = default_intervals(args.time_limit).find(fits).unwrap_or(MIN_INTERVAL);
+    let draw_apart = |interval: Duration| draw(interval).without_conflicts(&options(interval), nodes);
+    let first_that_fits = |draw: &dyn Fn(Duration) -> Schedule| {
+        intervals(args).map(|it| (it, draw(it))).find(|(_, schedule)| left_out(schedule).is_empty())
+    };
+    // If the faults do not fit apart, the runner tries a skipped one again after the others.
+    let fitting =
+        first_that_fits(&draw_apart).filter(|_| !is_inside_requests).or_else(|| first_that_fits(&draw));
+    let shortest = Some(args.fault_interval).filter(|it| !it.is_zero()).unwrap_or(MIN_INTERVAL);
+    let (interval, mut schedule) = fitting.unwrap_or_else(|| (shortest, draw(shortest)));
+    if is_inside_requests {
+        schedule = requests::one_of_each(schedule);
     }
-    let schedule = if is_inside_requests { requests::one_of_each(draw(interval)) } else { draw(interval) };
     let left_out = left_out(&schedule);
     if let Some(reason) = schedule.faults().find_map(|fault| fault.check().err()) {
         return Err(PlanError::Bad(format!("--faults: {reason}")));
@@ -394,6 +405,10 @@ fn drawn(
         }
         unavailable.push(message);
         classes.retain(|class| name.split([':', '@']).next() != Some(class.name()));
+    }
+    match is_profile {
+        true => first_round::prepend(&mut schedule, &classes, args, cluster, &places),
+        false => first_round::idle_second_kills(&mut schedule, args, cluster, &places),
     }
     let adapts = is_profile && args.fault_interval.is_zero();
     let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile, adapts };
@@ -450,11 +465,13 @@ fn has_no_effect(class: FaultClass, args: &RunArgs, cluster: &ClusterInfo<'_>) -
     }
 }
 
-/// Returns the candidates for `--fault-interval auto`, longest first, in whole milliseconds.
-fn default_intervals(time_limit: Duration) -> impl Iterator<Item = Duration> {
-    let longest = DEFAULT_INTERVAL.min(time_limit / INTERVALS_PER_RUN).as_millis() as u64;
-    let shrinking = std::iter::successors(Some(longest), |ms| Some(ms * 4 / 5));
-    shrinking.map(Duration::from_millis).take_while(|interval| *interval >= MIN_INTERVAL)
+/// Returns `--fault-interval`, or the candidates for `auto`: longest first, in whole milliseconds.
+fn intervals(args: &RunArgs) -> impl Iterator<Item = Duration> {
+    let given = Some(args.fault_interval).filter(|interval| !interval.is_zero());
+    let longest = DEFAULT_INTERVAL.min(args.time_limit / INTERVALS_PER_RUN).as_millis() as u64;
+    let shrinking = std::iter::successors(given.is_none().then_some(longest), |ms| Some(ms * 4 / 5));
+    let candidates = shrinking.map(Duration::from_millis).take_while(|interval| *interval >= MIN_INTERVAL);
+    given.into_iter().chain(candidates)
 }
 
 /// Returns whether a step has the fault `name`, which is a class or a [`Request::required_name`].

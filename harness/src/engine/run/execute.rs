@@ -383,7 +383,7 @@ impl Phases<'_> {
         // The end of each set-up has ended the faults on client programs.
         self.programs.allow_pauses();
         self.phase(phase::LOAD);
-        self.progress.count_down(self.plan.time_limit);
+        self.progress.count_down(self.plan.usual_load());
         let mut generator: Box<dyn Generator> = match &self.scenarios {
             Some(scenarios) => Box::new(scenarios.clone()),
             None if let Some(spread) = self.spread.get() => spread.generator(),

@@ -148,7 +148,7 @@ impl FinalPhase<'_> {
             return Ok(None);
         }
         if !self.is_shared && !self.is_spread {
-            readers.add_other_nodes(self.plan.serving_nodes(), self.plan.concurrency);
+            readers.add_other_nodes(self.plan.serving_nodes(), load.clients());
             self.read(load, &mut readers).await?;
         }
         let mut wait = self.repeat(load, &mut readers, checkers, &mut fresh).await?;

@@ -136,7 +136,7 @@ impl Healed<'_> {
         let is_hopeless = self.is_dead || down.is_excuse();
         let names = self.cluster.serving();
         let home_node = |thread: &u32| names.get(*thread as usize % names.len().max(1));
-        let all = self.plan.concurrency;
+        let all = load.clients();
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
         let mut until_serving = UntilServing::new(&mut generator, required).with_changes(changes);

@@ -5,6 +5,8 @@
 
 mod answers;
 mod further;
+mod growth;
+mod ramp;
 mod renewal;
 mod worker;
 
@@ -27,6 +29,8 @@ use crate::faults::runner::parts::Parts;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
 pub(super) use further::FurtherRequests;
+use growth::Growth;
+pub(super) use ramp::Ramp;
 pub(super) use renewal::Renewal;
 pub use worker::OpenClient;
 pub(super) use worker::Servers;
@@ -73,6 +77,9 @@ pub struct Load {
     processes: Vec<Process>,
     homes: Vec<usize>,
     threads: Vec<Thread>,
+    /// So many of the first threads take part.
+    clients: u32,
+    growth: Option<Growth>,
     free: VecDeque<Thread>,
     /// The threads that pause after a refusal, each after the time at which it becomes free.
     paused: BTreeSet<(u64, Thread)>,
@@ -132,6 +139,8 @@ impl Load {
             failures: Arc::default(),
             renewal: Renewal::default(),
             generations: vec![0; threads.len()],
+            clients: options.concurrency,
+            growth: None,
             threads,
             options,
             recorder,
@@ -167,6 +176,7 @@ impl Load {
             while self.paused.first().is_some_and(|(until, _)| *until <= now) {
                 self.free.extend(self.paused.pop_first().map(|(_, thread)| thread));
             }
+            self.follow_ramp(now);
             self.free_waiting_thread(generator, now)?;
             // Dispatch as many operations as possible before yielding to the workers.
             let wake_at = match self.poll_generator(generator, now) {
@@ -187,7 +197,8 @@ impl Load {
             };
             let resume_at = self.paused.first().map(|(until, _)| *until);
             let further_at = self.further.as_ref().and_then(FurtherRequests::next).map(|(due, _)| due);
-            let until = [wake_at, resume_at, further_at, end].into_iter().flatten().min();
+            let until =
+                [wake_at, resume_at, further_at, self.growth_ends_at(), end].into_iter().flatten().min();
             self.wait_for_completions(generator, until, interrupt).await?;
         }
         self.programs.end_pauses();
@@ -300,6 +311,7 @@ impl Load {
             self.replace_process(thread)?;
         }
         match pause {
+            _ if self.dismisses(thread) => {}
             Some(pause) => drop(self.paused.insert((event.time + pause.as_nanos() as u64, id))),
             None => self.free.push_back(id),
         }
@@ -307,6 +319,7 @@ impl Load {
     }
 
     fn note_work(&mut self, thread: u32, event: &Event) {
+        self.note_growth(thread, event);
         if let Some(further) = &mut self.further {
             further.note(thread, event);
         }

@@ -28,6 +28,8 @@ const POLL_INTERVAL: u64 = 20_000_000;
 /// The shortest wait or extension that is reported, in seconds.
 const MIN_REPORTED_SECONDS: f64 = 0.5;
 
+const FIRST_ROUND: &str = "the first round of faults";
+
 /// Returns the pacing settings for a plan.
 pub(super) fn of(plan: &Plan, parts: &Parts) -> Pacing {
     let classes = plan.fault_classes.iter().map(ToString::to_string);
@@ -42,6 +44,8 @@ pub(super) fn of(plan: &Plan, parts: &Parts) -> Pacing {
         requires_every_step: plan.fault_timing.interval.is_none(),
         limits_downtime: plan.fault_timing.limits_downtime,
         adapted_interval: plan.fault_timing.interval.filter(|_| plan.fault_timing.adapts),
+        completes_first_round: !plan.has_time_limit,
+        retries_skipped: !plan.backend.kind().capabilities().is_shared(),
     }
 }
 
@@ -102,7 +106,9 @@ impl<G: Generator> Generator for UnderFaults<G> {
         self.is_over |= self.early_end.is_raised() || self.status.is_stuck();
         if ctx.time >= self.end && !self.is_over {
             if self.status.needs_load() {
-                self.awaited = "faults and recovery";
+                // The recovery from its last fault belongs to the round.
+                let is_round = self.status.completes_first_round() || self.awaited == FIRST_ROUND;
+                self.awaited = if is_round { FIRST_ROUND } else { "faults and recovery" };
             } else if self.missing > 0 {
                 self.awaited = "--min-operations";
             } else {

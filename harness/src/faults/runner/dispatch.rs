@@ -49,7 +49,9 @@ impl FaultRunner {
             if load.is_some_and(|load| load.has_refused.swap(false, Relaxed)) {
                 pacer.observe_refusal();
             }
+            pacer.observe_clients(load.is_some_and(|load| load.awaits_clients.load(Relaxed)));
             while let Some((step, waited)) = pacer.start_next(now) {
+                load.inspect(|load| load.has_fault_begun.store(true, Relaxed));
                 delays.steps_begun += 1;
                 parts.note_start(self, &step);
                 self.begun().push(Step { at_ms: now.as_millis() as u64, optional: false, ..step.clone() });
@@ -65,6 +67,7 @@ impl FaultRunner {
             match load {
                 Some(load) => {
                     load.needs_load.store(pacer.needs_load(now), Relaxed);
+                    load.completes_first_round.store(pacer.completes_first_round(), Relaxed);
                     load.is_stuck.store(pacer.is_stuck(now), Relaxed);
                 }
                 None if running.tasks.is_empty() && pacer.next_due().is_none() => break,

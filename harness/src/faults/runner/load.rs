@@ -15,7 +15,10 @@ pub(crate) struct LoadStatus {
     served: AtomicU64,
     pub(super) has_refused: AtomicBool,
     pub(super) needs_load: AtomicBool,
+    pub(super) completes_first_round: AtomicBool,
     pub(super) is_stuck: AtomicBool,
+    pub(super) awaits_clients: AtomicBool,
+    pub(super) has_fault_begun: AtomicBool,
     /// The number of steps that want no load.
     idle_steps: AtomicU64,
 }
@@ -37,7 +40,10 @@ impl LoadStatus {
             served: AtomicU64::new(0),
             has_refused: AtomicBool::new(false),
             needs_load: AtomicBool::new(false),
+            completes_first_round: AtomicBool::new(false),
             is_stuck: AtomicBool::new(false),
+            awaits_clients: AtomicBool::new(false),
+            has_fault_begun: AtomicBool::new(false),
             idle_steps: AtomicU64::new(0),
         }
     }
@@ -55,6 +61,20 @@ impl LoadStatus {
     /// Returns whether the load must continue past its time limit.
     pub(crate) fn needs_load(&self) -> bool {
         self.needs_load.load(Relaxed)
+    }
+
+    /// Returns whether the first round is the reason for that.
+    pub(crate) fn completes_first_round(&self) -> bool {
+        self.completes_first_round.load(Relaxed)
+    }
+
+    /// Holds the faults back while the load adds clients.
+    pub(crate) fn await_clients(&self, is_adding: bool) {
+        self.awaits_clients.store(is_adding, Relaxed);
+    }
+
+    pub(crate) fn has_fault_begun(&self) -> bool {
+        self.has_fault_begun.load(Relaxed)
     }
 
     /// Returns whether the load may end early, because its next trial waits for a recovery that is overdue.

@@ -13,6 +13,8 @@ const NO_TRAFFIC: &str =
 pub(super) enum StepEnd {
     TookEffect,
     MetNoTraffic,
+    /// It had no effect, but may have one at another time.
+    Skipped,
     WithoutEffect,
     /// The scenarios have no further point for it.
     OutOfPoints,
@@ -34,6 +36,16 @@ pub(super) enum Injection {
 impl Injection {
     pub(super) fn is_skipped(&self) -> bool {
         matches!(self, Injection::Skipped(_) | Injection::Refused(_) | Injection::MetNoTraffic)
+    }
+
+    /// Returns how the step ends if there is nothing to hold and heal.
+    pub(super) fn early_end(&self) -> Option<StepEnd> {
+        match self {
+            Injection::Installed(_) | Injection::Indeterminate(..) => None,
+            Injection::Skipped(_) => Some(StepEnd::Skipped),
+            Injection::Refused(_) => Some(StepEnd::WithoutEffect),
+            Injection::MetNoTraffic => Some(StepEnd::MetNoTraffic),
+        }
     }
 
     /// Returns the outcome and the evidence to record.

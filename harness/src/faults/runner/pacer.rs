@@ -7,11 +7,16 @@
 //! With a profile and without `--fault-interval`, faults follow the longest failover that the run has seen: an
 //! outage of two failovers, and at least 1 s, ends its faults. An outage of 1 s ends a kill or pause of a majority.
 //! The faults of a slow system last up to four times as long.
+//!
+//! The steps of the first round run one at a time, keep their lengths, and do not wait for uptime.
+
+mod first_round;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
+use self::first_round::{Round, slot};
 use super::failover::{Failover, MIN_PATIENCE};
 use super::outcome::StepEnd;
 use super::parts::Readiness;
@@ -24,6 +29,10 @@ use crate::faults::trigger::Trigger;
 
 /// The load never lasts more than this beyond its time limit.
 pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
+/// Without a given time limit, the load goes on until the first round is complete, for at most this long in all.
+pub(crate) const FIRST_ROUND_LIMIT: Duration = Duration::from_secs(90);
+/// A required class whose last step was skipped gets so many further ones. They have the system to themselves.
+const MAX_SECOND_TRIES: usize = 2;
 /// After the time limit, a class is abandoned once this many of its steps had no effect.
 const MAX_RETRIES: usize = 6;
 /// Limits how long the system must serve clients before a fault: normally 1/8 of the fault's duration.
@@ -50,6 +59,10 @@ pub(crate) struct Pacing {
     pub(crate) limits_downtime: bool,
     /// The interval of the schedule, if the durations of its faults follow the failover time.
     pub(crate) adapted_interval: Option<Duration>,
+    /// Whether the load goes on until the first round is complete.
+    pub(crate) completes_first_round: bool,
+    /// Whether a skipped fault is tried again. Servers with other users get only the planned attempts.
+    pub(crate) retries_skipped: bool,
 }
 
 impl Pacing {
@@ -57,12 +70,17 @@ impl Pacing {
     fn extends_for(&self, step: &Step) -> bool {
         step.awaits_recovery && !self.requires_every_step
     }
+
+    fn completes(&self, step: &Step) -> bool {
+        self.completes_first_round && step.is_in_first_round()
+    }
 }
 
 /// Why a step that is due does not begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wait {
     FirstSuccess,
+    Clients,
     Baseline,
     Healing(FaultClass),
     Service,
@@ -74,6 +92,7 @@ impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Wait::FirstSuccess => f.write_str("the first successful write"),
+            Wait::Clients => f.write_str("further clients"),
             Wait::Baseline => f.write_str("enough requests to compare with"),
             Wait::Healing(class) => write!(f, "`{class}` to be healed"),
             Wait::Service => f.write_str("the system to become available"),
@@ -104,6 +123,11 @@ pub(super) struct Pacer {
     retries: BTreeMap<FaultClass, usize>,
     /// The sum of all waits: how far the schedule is behind.
     delay: Duration,
+    /// The time that was planned for the steps which the first round has left out.
+    gained: Duration,
+    round: Round,
+    awaits_clients: bool,
+    second_tries: BTreeMap<FaultClass, usize>,
     waiting: Option<Wait>,
     last_start: Duration,
     /// When the faults that have begun are due to be healed; `None` once the system has recovered from them.
@@ -122,8 +146,11 @@ impl Pacer {
     pub(super) fn new(mut steps: Vec<Step>, pacing: Option<Pacing>) -> Self {
         let uptime = pacing.as_ref().map(|pacing| Uptime::at_rate(pacing.rate));
         let pacing = pacing.unwrap_or(Pacing { time_limit: Duration::MAX, ..Pacing::default() });
-        steps
-            .retain(|step| Duration::from_millis(step.at_ms) < pacing.time_limit || pacing.extends_for(step));
+        steps.retain(|step| {
+            let is_drawn_first = step.is_in_first_round() && !pacing.requires_every_step;
+            let may_be_late = is_drawn_first || pacing.completes(step) || pacing.extends_for(step);
+            Duration::from_millis(step.at_ms) < pacing.time_limit || may_be_late
+        });
         steps.sort_by_key(|step| step.at_ms);
         let unused_id = steps.iter().map(|step| step.id.saturating_add(1)).max().unwrap_or(0);
         Pacer {
@@ -134,6 +161,10 @@ impl Pacer {
             healed: BTreeMap::new(),
             retries: BTreeMap::new(),
             delay: Duration::ZERO,
+            gained: Duration::ZERO,
+            round: Round::default(),
+            awaits_clients: false,
+            second_tries: BTreeMap::new(),
             waiting: None,
             last_start: Duration::ZERO,
             faults_end: None,
@@ -151,6 +182,10 @@ impl Pacer {
         let Some(uptime) = &mut self.uptime else { return };
         uptime.observe(now, served, self.faults_end.is_some());
         self.failover.observe(now, uptime.outage());
+        // Otherwise the load would go on after the round, only to make up for its outages.
+        if self.round.is_current && self.pacing.completes_first_round {
+            uptime.forget_outages();
+        }
         for healed in self.healed.values_mut().filter(|healed| uptime.has_served_since(healed.at)) {
             healed.served_at.get_or_insert(now);
         }
@@ -171,6 +206,11 @@ impl Pacer {
         self.parts = parts;
     }
 
+    /// Notes whether the load is still adding clients.
+    pub(super) fn observe_clients(&mut self, are_awaited: bool) {
+        self.awaits_clients = are_awaited;
+    }
+
     /// Returns for how long the next fault can wait, or `None` if a fault is in force. After the last one, the end of
     /// the run checks the parts.
     pub(super) fn calm(&self, now: Duration) -> Option<Duration> {
@@ -187,6 +227,9 @@ impl Pacer {
     /// Returns the step to begin now, if any, and how long it has waited.
     pub(super) fn start_next(&mut self, now: Duration) -> Option<(Step, Duration)> {
         while self.pending.front().is_some_and(|step| self.leaves_out(step, now)) {
+            if self.pending[0].is_in_first_round() {
+                self.gained += slot(&self.pending, 0);
+            }
             self.pending.pop_front();
         }
         let has_waited = self.waiting.take().is_some();
@@ -204,7 +247,10 @@ impl Pacer {
         self.delay += waited;
         self.last_start = now;
         self.running.push(step.clone());
-        let stretch = self.pacing.adapted_interval.map_or(1.0, |interval| self.failover.stretch(interval));
+        self.round.note_start(&step, waited);
+        let keeps_length = step.is_in_first_round() && step.effect_within_ms.is_none();
+        let adapted = self.pacing.adapted_interval.filter(|_| !keeps_length);
+        let stretch = adapted.map_or(1.0, |interval| self.failover.stretch(interval));
         let left = self.pacing.time_limit.saturating_sub(now).as_millis() as u64;
         let for_ms = ((step.for_ms as f64 * stretch) as u64).min(left).max(step.for_ms);
         self.faults_end = self.faults_end.max(Some(now + Duration::from_millis(for_ms)));
@@ -213,7 +259,8 @@ impl Pacer {
 
     /// Returns when the next step begins if it does not have to wait.
     pub(super) fn next_due(&self) -> Option<Duration> {
-        self.pending.front().map(|step| Duration::from_millis(step.at_ms) + self.delay)
+        let planned = Duration::from_millis(self.pending.front()?.at_ms);
+        Some((planned + self.delay).saturating_sub(self.gained))
     }
 
     pub(super) fn ended(&mut self, id: u64, now: Duration, end: StepEnd) {
@@ -234,15 +281,42 @@ impl Pacer {
             self.append(Step { optional: true, ..step });
         } else if end == StepEnd::MetNoTraffic {
             self.redraw(step);
+        } else if end == StepEnd::Skipped && self.pacing.retries_skipped && !self.pacing.requires_every_step {
+            self.try_again(step);
         }
+    }
+
+    /// Plans a skipped step once more: one of the first round at once, and any other if its fault would be missing.
+    fn try_again(&mut self, step: Step) {
+        if step.is_in_first_round() && !self.is_redrawn(&step) {
+            // If no job has begun in all that time, none may come.
+            self.pending.push_front(Step { id: self.unused_id, after: None, ..step });
+            return self.count_redrawn();
+        }
+        // After the other steps, nothing would cause the event that it waits for.
+        if !step.fault.is_standard() || awaits_event(&step) || !self.is_last_for_its_fault(&step) {
+            return;
+        }
+        let tries = self.second_tries.entry(step.fault.class()).or_default();
+        if *tries < MAX_SECOND_TRIES {
+            *tries += 1;
+            self.append(step);
+        }
+    }
+
+    /// Returns whether the step has a required fault that has not taken effect, and for which no other is planned.
+    fn is_last_for_its_fault(&self, step: &Step) -> bool {
+        let is_planned = |name: &String| self.pending.iter().chain(&self.running).any(|it| it.is_named(name));
+        self.pacing.required.iter().any(|name| step.is_named(name) && !is_planned(name))
     }
 
     /// Plans a required fault once more, unless the schedule is explicit or has another step for it. The new id
     /// gives it other random choices.
     fn redraw(&mut self, step: Step) {
-        let mut names = self.pacing.required.iter().filter(|name| step.is_named(name));
-        let is_planned = |name: &String| self.pending.iter().chain(&self.running).any(|it| it.is_named(name));
-        if self.pacing.requires_every_step || self.redrawn >= MAX_RETRIES || names.all(is_planned) {
+        if self.pacing.requires_every_step
+            || self.redrawn >= MAX_RETRIES
+            || !self.is_last_for_its_fault(&step)
+        {
             return;
         }
         // It begins after the others, because one of them may have stopped the traffic.
@@ -253,8 +327,16 @@ impl Pacer {
         let last_end = self.pending.iter().chain(&self.running).chain([&step]).map(end_ms).max();
         let at_ms = last_end.unwrap_or_default().saturating_add(1);
         self.pending.push_back(Step { id: self.unused_id, at_ms, ..step });
+        self.count_redrawn();
+    }
+
+    fn count_redrawn(&mut self) {
         self.unused_id = self.unused_id.saturating_add(1);
         self.redrawn += 1;
+    }
+
+    fn is_redrawn(&self, step: &Step) -> bool {
+        step.id >= self.unused_id - self.redrawn as u64
     }
 
     /// Returns the number of steps that were added to the schedule.
@@ -275,7 +357,9 @@ impl Pacer {
             waited.zip(patience).is_some_and(|(waited, patience)| waited >= patience) && !awaits_event(step)
         };
         let ends = move |step: &&Step| {
-            is_over && !self.is_required(step) || is_futile(step) && !self.pacing.extends_for(step)
+            let may_end =
+                is_over && !self.is_required(step) || is_futile(step) && !self.pacing.extends_for(step);
+            may_end && !step.is_in_first_round()
         };
         self.running.iter().filter(ends).map(|step| step.id)
     }
@@ -295,8 +379,13 @@ impl Pacer {
             return false;
         }
         // A step that is scheduled to outlast the load is healed when the load ends.
-        let is_redrawn = |step: &Step| step.id >= self.unused_id - self.redrawn as u64;
-        let is_added = |step: &Step| is_redrawn(step) || self.pacing.extends_for(step);
+        let is_added = |step: &Step| {
+            let is_drawn_first = step.is_in_first_round() && !self.pacing.requires_every_step;
+            self.is_redrawn(step)
+                || self.pacing.extends_for(step)
+                || self.pacing.completes(step)
+                || is_drawn_first
+        };
         let outlasts =
             |step: &Step| Duration::from_millis(end_ms(step)) > self.pacing.time_limit && !is_added(step);
         if self.running.iter().any(outlasts) {
@@ -305,9 +394,15 @@ impl Pacer {
         // A point that the end of the load cuts off would seem not to occur, and a trial would be too short.
         let must_end = |step: &Step| step.optional && (step.has_point() || step.awaits_recovery);
         self.running.iter().chain(&self.pending).any(|step| self.is_required(step))
+            || self.completes_first_round()
             || self.running.iter().any(must_end)
             || self.required_healed_at.is_some_and(|at| !uptime.has_served_since(at))
             || self.pacing.limits_downtime && !uptime.is_mostly_up()
+    }
+
+    /// Returns whether the load waits for steps of the first round.
+    pub(super) fn completes_first_round(&self) -> bool {
+        self.running.iter().chain(self.pending.front()).any(|step| self.pacing.completes(step))
     }
 
     fn is_service_overdue(&self, now: Duration) -> bool {
@@ -331,7 +426,7 @@ impl Pacer {
 
     /// Returns whether the step begins without waiting for the parts.
     fn keeps_its_time(&self, step: &Step) -> bool {
-        self.pacing.requires_every_step && !step.awaits_recovery
+        self.pacing.requires_every_step && !step.always_awaits_parts()
     }
 
     pub(super) fn waiting(&self) -> Option<Wait> {
@@ -365,7 +460,11 @@ impl Pacer {
             && self.retries.get(&step.fault.class()).is_none_or(|retries| *retries < MAX_RETRIES)
     }
 
+    /// `step` is the next one.
     fn leaves_out(&self, step: &Step, now: Duration) -> bool {
+        if step.is_in_first_round() {
+            return !self.is_required(step) && !self.fits_in_first_round(step, now);
+        }
         // When a profile is behind schedule, no class repeats until every class has begun once.
         let delays_others = || {
             let is_behind = self.pacing.limits_downtime && self.delay >= self.pacing.time_limit / 4;
@@ -384,6 +483,15 @@ impl Pacer {
         !self.is_required(step)
             && (now >= self.pacing.time_limit || self.is_downtime_used_up(now) || delays_others())
             && !causes_awaited_event()
+    }
+
+    fn fits_in_first_round(&self, next: &Step, now: Duration) -> bool {
+        if self.pacing.completes_first_round {
+            return self.round.has_time_for_next(&self.pending, FIRST_ROUND_LIMIT.saturating_sub(now));
+        }
+        let may_add_downtime = next.first_round_rank == Some(0) || !self.is_downtime_used_up(now);
+        may_add_downtime
+            && self.round.has_time_for_next(&self.pending, self.pacing.time_limit.saturating_sub(now))
     }
 
     fn has_begun(&self, class: FaultClass) -> bool {
@@ -413,7 +521,10 @@ impl Pacer {
         // A membership change needs a quorum, and a cluster that lacks a member tolerates one fault
         // less.
         let excludes = |other: &Step| {
-            self.pacing.limits_downtime && [class, other.fault.class()].contains(&FaultClass::Membership)
+            let has_membership = [class, other.fault.class()].contains(&FaultClass::Membership);
+            self.pacing.limits_downtime && has_membership
+                || step.is_in_first_round()
+                || other.is_in_first_round()
         };
         let precedes = |other: &Step| {
             let may_overlap = selects_recovering(step) || awaits_event(step) && other.fault.class() != class;
@@ -426,6 +537,9 @@ impl Pacer {
         if !uptime.has_served_since(Duration::ZERO) {
             return Some(Wait::FirstSuccess);
         }
+        if self.awaits_clients {
+            return Some(Wait::Clients);
+        }
         if self.awaits_parts(step) {
             return Some(if self.healed.is_empty() { Wait::Baseline } else { Wait::Parts });
         }
@@ -433,18 +547,23 @@ impl Pacer {
             let is_limited = self.pacing.limits_downtime && !self.is_required(step);
             return (is_limited && !uptime.is_mostly_up()).then_some(Wait::Uptime);
         }
-        let service = match self.pacing.extends_for(step) && !step.is_inside_request() {
-            true => SERVICE_BEFORE_ADDED_FAULT,
-            false => (Duration::from_millis(step.for_ms) / 8).min(MAX_SERVICE_BEFORE_FAULT),
+        let service = if self.pacing.extends_for(step) && !step.is_inside_request() {
+            SERVICE_BEFORE_ADDED_FAULT
+        } else if step.is_in_first_round() {
+            // Even a brief fault must meet a system at full work.
+            (self.pacing.time_limit / 40).min(MAX_SERVICE_BEFORE_FAULT)
+        } else {
+            (Duration::from_millis(step.for_ms) / 8).min(MAX_SERVICE_BEFORE_FAULT)
         };
         // Faults that the schedule overlaps or puts back to back are meant to leave no time between them.
         let mut before = self.healed.iter().filter(|(of, healed)| {
-            healed.planned_end_ms < step.at_ms && (**of == class || self.running.is_empty())
+            let is_apart = healed.planned_end_ms < step.at_ms || step.is_in_first_round();
+            is_apart && (**of == class || self.running.is_empty())
         });
         if before.any(|(_, healed)| healed.served_at.is_none_or(|at| now < at + service)) {
             return Some(Wait::Service);
         }
-        if !self.pacing.limits_downtime {
+        if !self.pacing.limits_downtime || step.is_in_first_round() {
             return None;
         }
         // The first fault of a class tests nothing on a system that another fault has stopped.
@@ -458,7 +577,7 @@ impl Pacer {
 /// Returns whether the step targets an event, such as an election or a restart, that is over once the
 /// system is available.
 fn awaits_event(step: &Step) -> bool {
-    step.after.is_some() && !step.has_point() && !step.awaits_recovery || selects_recovering(step)
+    step.after.is_some() && !step.has_point() && !step.always_awaits_parts() || selects_recovering(step)
 }
 
 /// No failover can end the outage that such a fault causes.

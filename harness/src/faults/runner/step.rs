@@ -118,7 +118,7 @@ impl FaultRunner {
             if !seen {
                 let reason = format!("the trigger `{trigger}` did not occur during this step");
                 self.report_install(&step, &step.fault, Injection::Skipped(reason), None);
-                return StepEnd::WithoutEffect;
+                return StepEnd::Skipped;
             }
             if awaits_job || *trigger == Trigger::Lock {
                 end = Instant::now() + Duration::from_millis(step.for_ms);
@@ -173,20 +173,16 @@ impl FaultRunner {
         let is_installed = matches!(injection, Injection::Installed(_));
         self.requests.is_struck.fetch_or(is_inside_request && is_installed, SeqCst);
         let mut again = 0;
-        let is_skipped = injection.is_skipped();
-        let met_no_traffic = injection == Injection::MetNoTraffic;
-        if !is_skipped {
+        let early_end = injection.early_end();
+        if early_end.is_none() {
             self.include_outside_client(&step, &fault);
             let label = format!("{} {}", fault.class(), fault.kind());
             self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id, label);
         }
         self.show_change(&step, None);
         self.report_install(&step, &fault, injection, began);
-        if met_no_traffic {
-            return StepEnd::MetNoTraffic;
-        }
-        if is_skipped {
-            return StepEnd::WithoutEffect;
+        if let Some(end) = early_end {
+            return end;
         }
         if step.keep_data {
             self.keep_data(step.id).await;
@@ -239,11 +235,15 @@ impl FaultRunner {
             );
             self.watchers.note(step.id, |state| state.problem = Some(Problem::NoEffect(how.to_owned())));
         }
-        let took_effect = is_installed && healing.evidence[NO_EFFECT].is_null();
+        let step_end = match is_installed {
+            true if healing.evidence[NO_EFFECT].is_null() => StepEnd::TookEffect,
+            true => StepEnd::Skipped,
+            false => StepEnd::WithoutEffect,
+        };
         let (outcome, evidence) = healing.into_record();
         let event = FaultEvent { began: Some(healing_began), ..describe(step.id, Action::Heal, &fault) };
         self.note(fault.class().name(), &event, outcome, evidence);
-        if took_effect { StepEnd::TookEffect } else { StepEnd::WithoutEffect }
+        step_end
     }
 
     fn show_change(&self, Step { id, fault, .. }: &Step, change: Option<&'static str>) {

@@ -48,6 +48,11 @@ impl Uptime {
         (self.past_outages, self.gap) = (self.downtime(), Duration::ZERO);
     }
 
+    /// Takes the finished outages out of the downtime.
+    pub(super) fn forget_outages(&mut self) {
+        self.past_outages = Duration::ZERO;
+    }
+
     /// Returns whether an operation invoked at `time` or later has succeeded.
     pub(super) fn has_served_since(&self, time: Duration) -> bool {
         self.served >= Some(time)

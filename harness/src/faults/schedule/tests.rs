@@ -191,3 +191,25 @@ fn faults_that_share_a_class_keep_their_json() {
         assert_eq!((fault.label().as_str(), serde_json::to_string(&fault).unwrap().as_str()), (label, json));
     }
 }
+
+#[test]
+fn no_fault_is_planned_on_a_server_that_another_keeps_down() {
+    let options = options(&["kill", "pause"]);
+    let mut moved = 0;
+    for seed in 0..100 {
+        let drawn = Schedule::draw(&options, &nodes(1), seed);
+        let schedule = drawn.clone().without_conflicts(&options, &nodes(1));
+        moved += usize::from(schedule != drawn);
+        let of = |class| schedule.steps.iter().filter(move |step| step.fault.class() == class);
+        for pause in of(FaultClass::Pause) {
+            let covers = |kill: &Step| {
+                kill.at_ms < pause.at_ms && pause.at_ms + pause.for_ms / 2 <= kill.usual_end_ms()
+            };
+            assert!(!of(FaultClass::Kill).any(covers), "seed {seed}: {pause:?}");
+            let overlaps = |other: &Step| other.at_ms < pause.at_ms && pause.at_ms < other.usual_end_ms();
+            assert!(!of(FaultClass::Pause).any(overlaps) && pause.usual_end_ms() <= 30_000, "seed {seed}");
+        }
+        assert!(schedule.steps.is_sorted_by_key(|step| step.at_ms));
+    }
+    assert!(moved > 50, "{moved}");
+}

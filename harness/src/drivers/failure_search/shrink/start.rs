@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use checkers::internal::scenarios::SerialOutcomes;
 use checkers::registry::anomaly_matches;
-use results::internal::scenario_cases;
+use results::internal::{ClientsEvent, scenario_cases};
+use results::nemesis::NemesisLog;
 use results::store::RunDir;
 use results::store::file::SCHEDULE;
 
@@ -91,7 +92,7 @@ impl Start {
         let serial = case.as_ref().map(|case| serial::of_case(&history, case)).unwrap_or_default();
         let scenarios = match case {
             Some(case) => vec![super::subject::narrowed(drawn.clone(), &case)],
-            None => with_schedules(&drawn, &dir)?,
+            None => with_schedules(&drawn, &dir, ClientsEvent::of(&NemesisLog::of(&history)))?,
         };
         Ok(Start {
             wanted,
@@ -105,12 +106,17 @@ impl Start {
     }
 }
 
-fn with_schedules(drawn: &Scenario, dir: &RunDir) -> Result<Vec<Scenario>, Box<dyn std::error::Error>> {
+/// `added` says how many clients the run had, if it has added some.
+fn with_schedules(
+    drawn: &Scenario,
+    dir: &RunDir,
+    added: Option<ClientsEvent>,
+) -> Result<Vec<Scenario>, Box<dyn std::error::Error>> {
     let mut base = drawn.clone();
     base.args.keep_going = false;
     let plan = base.with_steps(Vec::new()).plan()?;
     // A cut of the nodes must not cut the clients too.
-    base.args.concurrency = Concurrency::Clients(plan.concurrency);
+    base.args.concurrency = Concurrency::Clients(added.map_or(plan.concurrency, |it| it.count));
     base.args.nodes = base.args.hosts.is_empty().then_some(plan.nodes.len());
     let with = |file: &str| {
         Schedule::read(&dir.join(file), &plan.nodes).map(|schedule| base.with_steps(schedule.steps))

@@ -3,8 +3,8 @@
 use network::{CLIENTS, Partition};
 use rand_chacha::ChaCha8Rng;
 
-use crate::drivers::hunt::choice::{ANY_LENGTH, Choice};
 use crate::drivers::hunt::menu::Menu;
+use crate::faults::choice::{ANY_LENGTH, Choice};
 use crate::faults::place::Place;
 use crate::faults::spec::CUSTOM;
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind, Step};
@@ -57,22 +57,6 @@ impl Part {
         }
     }
 
-    /// Returns whether an entry of `survives` includes these nodes of the part.
-    fn is_within(&self, choice: &Choice, aim: NodeSelector) -> bool {
-        let selector = match &choice.spec {
-            FaultSpec::Named(named) if choice.entry.contains('@') => named.fault.selector(),
-            _ => choice.aim(),
-        };
-        let is_minority = aim == NodeSelector::One && self.nodes.len() > 2;
-        match &choice.place {
-            Some(place) => {
-                *place == format!("{}.{aim}", self.name) || *place == self.name && aim == NodeSelector::One
-            }
-            None => selector
-                .is_none_or(|promised| promised == aim || promised == NodeSelector::Minority && is_minority),
-        }
-    }
-
     /// Returns a step with a fault on its nodes, if the target promises to survive that.
     pub(in crate::drivers::hunt) fn fault(
         &self,
@@ -86,7 +70,8 @@ impl Part {
             FaultSpec::Named(named) => named.fault.class() == class && named.fault.is_on_nodes(),
             _ => false,
         };
-        let is_promised = |it: &&Choice| it.is_promised_for(ANY_LENGTH) && self.is_within(it, aim);
+        let is_promised =
+            |it: &&Choice| it.is_promised_for(ANY_LENGTH) && it.includes(&self.name, self.nodes.len(), aim);
         let choice = menu.faults.iter().filter(is_kind).find(is_promised)?;
         let has_policy = self.nodes.iter().all(|node| !menu.plan().target.restart_policies(node).is_empty());
         let nodes = aim.draw(&self.nodes, random);

@@ -11,8 +11,8 @@ use results::internal::{FollowUp, Hunt, Weight};
 use super::points;
 use crate::drivers::failure_search::moment::{Moment, precedes_its_cause};
 use crate::drivers::failure_search::sample::Sample;
-use crate::drivers::varieties::variety;
 use crate::engine::plan::Plan;
+use crate::faults::choice::variety;
 use crate::faults::{Fault, FaultClass, Step};
 
 /// In ms. A write that a fault loses can have been acknowledged this long before it.

@@ -8,9 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use super::step::{CATCH_UP, crash, ms};
 use super::{PAUSE, STREAM, has_points, with_class};
 use crate::drivers::failure_search::scenario::Scenario;
-use crate::drivers::hunt::choice::POWER_FAILURE;
 use crate::drivers::hunt::classics::surest_workload;
 use crate::drivers::hunt::draw::{Drawer, Drawn};
+use crate::faults::choice::POWER_FAILURE;
 use crate::faults::{NodeSelector, Step, Trigger};
 
 /// The operations per second of a recording that precedes the measurement of the system's speed.

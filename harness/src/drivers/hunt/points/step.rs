@@ -6,8 +6,8 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::sighting::Sighting;
-use crate::drivers::hunt::choice::{POWER_FAILURE, on_nodes};
 use crate::drivers::hunt::draw::Drawer;
+use crate::faults::choice::{POWER_FAILURE, on_nodes};
 use crate::faults::kinds::disk::{FAIL_CALL, LOSE_NAMES, STALL_CALL};
 use crate::faults::{FaultClass, FaultSpec, NodeSelector, Step, Trigger};
 

@@ -13,10 +13,17 @@ const LENGTH_MS: u64 = 2_500;
 /// The pacer keeps this distance also if the schedule is late.
 const GAP_MS: u64 = 1_500;
 
+/// Returns the roles without which the service must work.
+pub(super) fn names(limits: &[Limit]) -> impl Iterator<Item = &String> {
+    limits.iter().flat_map(|limit| match limit {
+        Limit::ServesWithout { roles } => &roles[..],
+        Limit::MaxOutage { .. } | Limit::MaxLatency { .. } => &[],
+    })
+}
+
 /// Appends them to the default faults, one at a time. Returns whether it has.
 pub(in crate::engine::plan) fn add(
     planned: &mut FaultPlan,
-    limits: &[Limit],
     args: &RunArgs,
     cluster: &ClusterInfo<'_>,
 ) -> bool {
@@ -29,12 +36,8 @@ pub(in crate::engine::plan) fn add(
     {
         return false;
     }
-    let roles = limits.iter().flat_map(|limit| match limit {
-        Limit::ServesWithout { roles } => &roles[..],
-        Limit::MaxOutage { .. } | Limit::MaxLatency { .. } => &[],
-    });
     let mut has_added = false;
-    for role in roles.filter(|role| !args.spare.contains(role)) {
+    for role in names(cluster.limits).filter(|role| !args.spare.contains(role)) {
         for class in CLASSES {
             let faults = Some(format!("{class}@{role}.all"));
             // A role that the target protects, or that this backend cannot stop, stays untested.
@@ -42,7 +45,8 @@ pub(in crate::engine::plan) fn add(
             let Some(step) = own.schedule.steps.into_iter().next() else { continue };
             let steps = &mut planned.schedule.steps;
             let id = steps.iter().map(|step| step.id + 1).max().unwrap_or(0);
-            let at_ms = steps.iter().map(|step| step.at_ms + step.for_ms).max().unwrap_or(0) + GAP_MS;
+            let at_ms =
+                steps.iter().map(|step| step.at_ms + step.usual_length_ms()).max().unwrap_or(0) + GAP_MS;
             steps.push(Step { id, at_ms, for_ms: LENGTH_MS, optional: false, awaits_recovery: true, ..step });
             planned.kinds.extend(own.kinds);
             has_added = true;

@@ -45,6 +45,10 @@ impl<'a> Places<'a> {
         Ok(places)
     }
 
+    pub(super) fn is_spared(&self, node: &String) -> bool {
+        self.spared.contains(node)
+    }
+
     fn names(&self) -> Vec<&str> {
         self.roles.iter().map(|role| &role.name).chain(self.cluster.nodes).map(String::as_str).collect()
     }

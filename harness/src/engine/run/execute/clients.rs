@@ -39,7 +39,7 @@ impl Phases<'_> {
         if let Some(spread) = self.spread.get() {
             clients = spread.clients(clients);
         }
-        Load::start_on(
+        let mut load = Load::start_on(
             if self.shared.is_some() { Servers::Shared } else { Servers::Own },
             Arc::clone(&self.programs),
             LoadOptions {
@@ -53,6 +53,8 @@ impl Phases<'_> {
                 proxied::through(self.proxy, self.plan.concurrency, clients),
             )),
             rng,
-        )
+        );
+        load.use_clients(self.plan.first_clients);
+        load
     }
 }

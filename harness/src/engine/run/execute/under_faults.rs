@@ -9,10 +9,10 @@ use tokio::task::JoinSet;
 use workloads::Generator;
 
 use super::{ExecuteError, Phases};
-use crate::engine::plan::driven;
+use crate::engine::plan::{Plan, driven};
 use crate::engine::run::backlog::HeldBack;
 use crate::engine::run::cpu_usage::Stopwatch;
-use crate::engine::run::load::{FurtherRequests, Load, Renewal};
+use crate::engine::run::load::{FurtherRequests, Load, Ramp, Renewal};
 use crate::engine::run::pacing::{self, UnderFaults};
 use crate::engine::run::parts;
 use crate::engine::run::releases::{SharedLoad, UntilReleased};
@@ -30,6 +30,10 @@ impl Phases<'_> {
         let stopwatch = (!self.plan.backend.kind().has_virtual_time()).then(Stopwatch::start);
         let began = self.recorder.now();
         let status = Arc::new(LoadStatus::new(pacing::of(self.plan, &self.runner.parts), began));
+        let Plan { first_clients, concurrency, op_timeout, time_limit, .. } = *self.plan;
+        if first_clients < concurrency {
+            load.grow(Ramp::new(first_clients, concurrency, op_timeout, time_limit, began), &status);
+        }
         let (stop, stopped) = watch::channel(false);
         let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
@@ -50,6 +54,7 @@ impl Phases<'_> {
         let loaded =
             load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
         load.further = None;
+        load.end_growth();
         resharding.shutdown().await;
         if let Some(stopwatch) = stopwatch {
             runner::record(self.recorder, HarnessCpu::NAME, stopwatch.stop(), None, None);

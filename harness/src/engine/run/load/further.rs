@@ -26,6 +26,8 @@ pub(in crate::engine::run) struct FurtherRequests {
     pace: u64,
     /// The open invocation of each thread.
     open: Vec<Option<Event>>,
+    /// So many of the first threads take part.
+    pub(super) clients: usize,
     nodes: usize,
     served_at: u64,
     asked_at: u64,
@@ -48,6 +50,7 @@ impl FurtherRequests {
             silence: (limit / 2).min(MAX_SILENCE).as_nanos() as u64,
             pace: (limit.min(plan.op_timeout) / MAX_LEFT_BEHIND).max(MIN_PACE).as_nanos() as u64,
             open: vec![None; plan.concurrency as usize],
+            clients: plan.first_clients as usize,
             nodes: plan.serving_nodes().max(1),
             served_at: 0,
             asked_at: 0,
@@ -73,7 +76,7 @@ impl FurtherRequests {
     /// Returns when the next thread goes on, and which: the longest waiting one of a node whose clients all wait.
     pub(super) fn next(&self) -> Option<(u64, u32)> {
         let at_node = |node: usize| {
-            let threads = || self.open.iter().zip(0..).skip(node).step_by(self.nodes);
+            let threads = || self.open[..self.clients].iter().zip(0..).skip(node).step_by(self.nodes);
             let latest = threads().try_fold(0, |latest, (open, _)| Some(open.as_ref()?.time.max(latest)))?;
             let (oldest, thread) =
                 threads().filter_map(|(open, thread)| Some((open.as_ref()?.time, thread))).min()?;

@@ -29,6 +29,11 @@ fn simulate(steps: Vec<Step>, seconds: u64, limits_downtime: bool, system: Syste
     let required = steps.iter().map(|step| step.fault.class().to_string()).collect();
     let recovery_limit = Duration::from_secs(20);
     let pacing = Pacing { time_limit, recovery_limit, required, limits_downtime, ..Pacing::default() };
+    simulate_with(steps, pacing, system)
+}
+
+fn simulate_with(steps: Vec<Step>, pacing: Pacing, system: System) -> Run {
+    let time_limit = pacing.time_limit;
     let mut run = Run { steps: Vec::new(), load_ms: 0, served_ms: 0, pacer: Pacer::new(steps, Some(pacing)) };
     let stops = |step: &Step| step.fault.brings_down() || step.fault.class() == FaultClass::Pause;
     let restart = |step: &Step| if step.fault.brings_down() { system.restart_ms } else { 0 };
@@ -245,4 +250,67 @@ fn a_fault_inside_a_request_repeats_as_soon_as_the_system_serves() {
     let kill = drawn(vec!["kill".parse().unwrap()], 10, Duration::from_secs(1), 1).remove(0);
     let step = Step { at_ms: 0, for_ms: 50, after: Some(Trigger::Request), awaits_recovery: true, ..kill };
     assert!(simulate(vec![step], 5, false, INSTANT).steps.len() > 30);
+}
+
+/// Runs a first round of kills with these ranks, each of 3 s in a slot of 4 s.
+fn first_round(ranks: &[u8], completes_first_round: bool, system: System) -> Run {
+    let planned = kills(&Vec::from_iter((0..ranks.len() as u64).map(|at| (1000 + 4000 * at, 3000))));
+    let ranked = |(step, rank): (Step, &u8)| Step { first_round_rank: Some(*rank), ..step };
+    let pacing = Pacing {
+        time_limit: Duration::from_secs(30),
+        recovery_limit: Duration::from_secs(20),
+        required: ["kill".to_owned()].into(),
+        limits_downtime: true,
+        completes_first_round,
+        ..Pacing::default()
+    };
+    simulate_with(planned.into_iter().zip(ranks).map(ranked).collect(), pacing, system)
+}
+
+#[test]
+fn the_load_ends_with_the_first_round_unless_the_user_has_limited_it() {
+    let complete = first_round(&[1; 15], true, INSTANT);
+    assert_eq!((complete.steps.len(), complete.load_ms), (15, 60_000));
+    let limited = first_round(&[1; 15], false, INSTANT);
+    assert!(limited.load_ms == 30_000 && 2 * limited.served_ms >= limited.load_ms, "{}", limited.served_ms);
+}
+
+#[test]
+fn a_slow_system_gets_the_most_revealing_steps_of_the_round_within_90_seconds() {
+    let ranks = [&[0, 1][..], &[4; 12], &[0, 0, 1]].concat();
+    let run = first_round(&ranks, true, System { restart_ms: 5000, ..INSTANT });
+    let begun = Vec::from_iter(run.steps.iter().map(|(step, ..)| step.first_round_rank.unwrap()));
+    assert!(begun.starts_with(&[0, 1, 4]) && begun.ends_with(&[4, 0, 0, 1]), "{begun:?}");
+    assert!(run.steps.iter().all(|(.., healed)| *healed < 90_000));
+}
+
+#[test]
+fn a_skipped_fault_is_tried_again_unless_the_servers_have_other_users() {
+    for (is_in_round, retries_skipped, expected) in
+        [(false, true, MAX_SECOND_TRIES), (true, true, 1 + MAX_SECOND_TRIES), (false, false, 0)]
+    {
+        let planned = Step { first_round_rank: is_in_round.then_some(0), ..drawn_kills(1).remove(0) };
+        let (mut pacer, mut step) = with_first_step_begun(vec![planned], false);
+        pacer.pacing.retries_skipped = retries_skipped;
+        let mut tries = 0;
+        for seconds in 9..30 {
+            let now = Duration::from_secs(seconds);
+            pacer.ended(step.id, now, StepEnd::Skipped);
+            let Some(again) = next_step(&mut pacer, now, now + Duration::from_secs(1)) else { continue };
+            assert!(pacer.needs_load(now));
+            tries += 1;
+            step = again;
+        }
+        assert_eq!(tries, expected);
+    }
+}
+
+#[test]
+fn the_first_fault_waits_for_further_clients() {
+    let mut pacer =
+        Pacer::new(kills(&[(0, 100)]), Some(Pacing { time_limit: Duration::MAX, ..Pacing::default() }));
+    for are_awaited in [true, false] {
+        pacer.observe_clients(are_awaited);
+        assert_eq!(next_step(&mut pacer, Duration::ZERO, Duration::from_secs(1)).is_some(), !are_awaited);
+    }
 }

@@ -161,6 +161,11 @@ impl Work {
         }
     }
 
+    /// Demands nothing more of a client thread that has left the load.
+    pub(crate) fn forget(&mut self, thread: u32) {
+        self.clients.remove(&thread);
+    }
+
     /// Notes that a node has served a change that began at `invoked_at`.
     pub(crate) fn note_change(&mut self, node: &str, invoked_at: u64) {
         match self.changes.get_mut(node) {

@@ -1,20 +1,19 @@
-//! A fault that a hunt can choose, and the choices that an entry of `hunt.survives` stands for.
+//! A fault that a hunt or a first round can choose, and the choices that an entry of `hunt.survives` stands for.
 
 use results::internal::NO_FAULTS;
 
-use crate::drivers::varieties::variety;
 use crate::faults::entry::{Entry, Settings};
 use crate::faults::kinds::network::{HOLDS_LINKS, HOLDS_MESSAGES};
 use crate::faults::place::PlacedEntry;
 use crate::faults::spec::{FaultError, NamedSpec, OLD_PRIMARY_RETURNS, Placement};
 use crate::faults::{Fault, FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, PartitionKind};
 
-pub(super) const POWER_FAILURE: &str = "lose-unsynced";
+pub(crate) const POWER_FAILURE: &str = "lose-unsynced";
 
 /// The length of a fault whose run decides how long it lasts.
-pub(super) const ANY_LENGTH: u64 = u64::MAX;
+pub(crate) const ANY_LENGTH: u64 = u64::MAX;
 /// The length of a fault that a run takes as its entry spells it.
-pub(super) const OWN_LENGTH: u64 = 0;
+pub(crate) const OWN_LENGTH: u64 = 0;
 
 /// What the word `default` stands for. Clocks, disk errors and limits are left out, because many correct systems
 /// assume leases or stop on purpose.
@@ -22,38 +21,50 @@ const DEFAULT: &str = "partition,kill,pause,network,slow,terminate,crash-loop,di
                        disk:slow-fsync,failpoint,membership,crash";
 
 /// What `default` also stands for if the user's code uses a client library, whose reconnects are under test too.
-pub(super) const FOR_CLIENT_LIBRARIES: &str = "network:reset,network:half-open,network:late";
+pub(crate) const FOR_CLIENT_LIBRARIES: &str = "network:reset,network:half-open,network:late";
 
 /// And what it stands for if that code is a client program.
-pub(super) const FOR_CLIENT_PROGRAMS: &str = "partition:one-client,partition:no-clients";
+pub(crate) const FOR_CLIENT_PROGRAMS: &str = "partition:one-client,partition:no-clients";
 
 #[derive(Clone, Debug)]
-pub(super) struct Choice {
+pub(crate) struct Choice {
     /// How `--faults` spells it.
-    pub(super) entry: String,
-    pub(super) spec: FaultSpec,
+    pub(crate) entry: String,
+    pub(crate) spec: FaultSpec,
     /// What follows the `@`, if the entry names a role or a node.
-    pub(super) place: Option<String>,
-    pub(super) settings: Settings,
-    pub(super) is_promised: bool,
+    pub(crate) place: Option<String>,
+    pub(crate) settings: Settings,
+    pub(crate) is_promised: bool,
 }
 
 /// Which varieties a class stands for.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Varieties {
+pub(crate) enum Varieties {
     /// Those that a correct system survives.
     Fair,
     All,
 }
 
 /// Returns the request for a class that affects nodes, or for one of its varieties.
-pub(super) fn on_nodes(class: FaultClass, kind: Option<&str>, aim: Option<NodeSelector>) -> FaultSpec {
+pub(crate) fn on_nodes(class: FaultClass, kind: Option<&str>, aim: Option<NodeSelector>) -> FaultSpec {
     FaultSpec::OnNodes(NodeFaultSpec { kind: kind.map(str::to_owned), aim, ..NodeFaultSpec::any(class) })
+}
+
+/// Returns `class:variety`, or the class if it has no varieties.
+pub(crate) fn variety(class: &str, kind: Option<&str>) -> String {
+    let has_varieties = |class: FaultClass| {
+        use FaultClass::*;
+        matches!(class, Partition | Command | Drill | Rolling) || !class.varieties().is_empty()
+    };
+    match kind.filter(|_| FaultClass::named(class).is_some_and(has_varieties)) {
+        Some(kind) => format!("{class}:{kind}"),
+        None => class.to_owned(),
+    }
 }
 
 impl Choice {
     /// Parses one entry of `--faults` as a promised fault.
-    pub(super) fn parse(entry: &str) -> Result<Self, FaultError> {
+    pub(crate) fn parse(entry: &str) -> Result<Self, FaultError> {
         let Entry { fault, settings } = Entry::parse(entry)?;
         Ok(Choice { entry: entry.to_owned(), settings, ..Choice::without_settings(&fault)? })
     }
@@ -78,7 +89,7 @@ impl Choice {
     }
 
     /// Returns a choice for each variety that an entry of `hunt.survives` includes.
-    pub(super) fn expand(entries: &str) -> Result<Vec<Self>, FaultError> {
+    pub(crate) fn expand(entries: &str) -> Result<Vec<Self>, FaultError> {
         let mut all = Vec::new();
         for entry in entries.split(',').map(str::trim) {
             match entry {
@@ -92,7 +103,7 @@ impl Choice {
     }
 
     /// Returns the varieties of all classes that need no definition.
-    pub(super) fn standard(which: Varieties) -> Vec<Self> {
+    pub(crate) fn standard(which: Varieties) -> Vec<Self> {
         let classes = FaultClass::standard().filter_map(|class| Choice::parse(class.name()).ok());
         classes.flat_map(|class| class.varieties(which)).collect()
     }
@@ -128,12 +139,12 @@ impl Choice {
     }
 
     /// Returns the same fault on these nodes, unless it has a selector already.
-    pub(super) fn at(&self, aim: NodeSelector) -> Option<Self> {
+    pub(crate) fn at(&self, aim: NodeSelector) -> Option<Self> {
         self.on(aim.name())
     }
 
     /// The same for anything that may follow the `@`.
-    pub(super) fn on(&self, place: &str) -> Option<Self> {
+    pub(crate) fn on(&self, place: &str) -> Option<Self> {
         if self.place.is_some() || self.entry.contains('@') {
             return None;
         }
@@ -142,7 +153,7 @@ impl Choice {
     }
 
     /// Returns `None` for a pattern, which consists of several faults.
-    pub(super) fn class(&self) -> Option<FaultClass> {
+    pub(crate) fn class(&self) -> Option<FaultClass> {
         match &self.spec {
             FaultSpec::Pattern(_) => None,
             FaultSpec::Named(named) if named.placement == Placement::BeforeTheOthers => None,
@@ -155,7 +166,7 @@ impl Choice {
     }
 
     /// Returns the name of the class or of the pattern.
-    pub(super) fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match (self.class(), &self.spec) {
             (Some(class), _) => class.name(),
             (None, FaultSpec::Pattern(pattern)) => pattern.name(),
@@ -164,21 +175,21 @@ impl Choice {
     }
 
     /// Returns whether it is one of these varieties of a class that affects nodes.
-    pub(super) fn is_any_of(&self, class: FaultClass, kinds: &[&str]) -> bool {
+    pub(crate) fn is_any_of(&self, class: FaultClass, kinds: &[&str]) -> bool {
         let FaultSpec::OnNodes(spec) = &self.spec else { return false };
         spec.class == class && spec.kind.as_deref().is_some_and(|kind| kinds.contains(&kind))
     }
 
     /// Returns whether it is one fault that needs no definition.
-    pub(super) fn is_standard(&self) -> bool {
+    pub(crate) fn is_standard(&self) -> bool {
         !matches!(self.spec, FaultSpec::Pattern(_) | FaultSpec::Named(_))
     }
 
-    pub(super) fn acts_on_connections(&self) -> bool {
+    pub(crate) fn acts_on_connections(&self) -> bool {
         matches!(&self.spec, FaultSpec::OnNodes(spec) if spec.acts_on_connections())
     }
 
-    pub(super) fn aim(&self) -> Option<NodeSelector> {
+    pub(crate) fn aim(&self) -> Option<NodeSelector> {
         match &self.spec {
             FaultSpec::OnNodes(spec) => spec.aim,
             _ => None,
@@ -186,12 +197,26 @@ impl Choice {
     }
 
     /// Returns whether the target promises to survive it for this long.
-    pub(super) fn is_promised_for(&self, length_ms: u64) -> bool {
+    pub(crate) fn is_promised_for(&self, length_ms: u64) -> bool {
         self.is_promised && self.settings.length_ms.is_none_or(|promised| length_ms <= promised)
     }
 
+    /// Returns whether it includes the selected nodes of a role with `size` nodes. A target without roles has no name.
+    pub(crate) fn includes(&self, role: &str, size: usize, aim: NodeSelector) -> bool {
+        let selector = match &self.spec {
+            FaultSpec::Named(named) if self.entry.contains('@') => named.fault.selector(),
+            _ => self.aim(),
+        };
+        let is_minority = aim == NodeSelector::One && size > 2;
+        match &self.place {
+            Some(place) => *place == format!("{role}.{aim}") || place == role && aim == NodeSelector::One,
+            None => selector
+                .is_none_or(|promised| promised == aim || promised == NodeSelector::Minority && is_minority),
+        }
+    }
+
     /// Returns whether the choice may leave its nodes open.
-    pub(super) fn takes_aim(&self) -> bool {
+    pub(crate) fn takes_aim(&self) -> bool {
         match &self.spec {
             _ if self.place.is_some() => false,
             FaultSpec::OnNodes(spec) => spec.aim.is_none(),
@@ -201,7 +226,7 @@ impl Choice {
     }
 
     /// Returns its row in the table of a hunt. A pattern has none.
-    pub(super) fn row(&self) -> Option<String> {
+    pub(crate) fn row(&self) -> Option<String> {
         // The row of its role counts it.
         if self.place.is_some() && self.spec == FaultSpec::AnyPartition {
             return None;
