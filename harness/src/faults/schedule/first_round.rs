@@ -73,6 +73,8 @@ pub(crate) struct RoundOptions {
     pub(crate) max_outage_ms: Option<u64>,
     pub(crate) lowest_limit_ms: Option<u64>,
     pub(crate) has_jobs: bool,
+    /// Whether a role or a client program is the user's.
+    pub(crate) has_own_code: bool,
     /// Whether the user's code keeps connections, and can do without operations for a while.
     pub(crate) may_idle: bool,
 }
@@ -251,6 +253,7 @@ impl RoundOptions {
         let aim = part.selector(trial.aim)?;
         let is_possible = match trial.moment {
             Moment::Idle => self.may_idle,
+            _ if trial.length == Length::Longest => self.has_own_code,
             // Without jobs, it would only repeat the kill of a caller.
             Moment::InJob(_) if trial.class == FaultClass::Kill && part.is_caller() => {
                 self.has_jobs || trial.aim == Aim::Each

@@ -8,6 +8,7 @@ mod each_call;
 pub mod jobs;
 mod locks;
 mod parts;
+mod plain_runs;
 mod roles;
 mod scenario_rules;
 mod scenarios;

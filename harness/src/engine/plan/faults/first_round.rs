@@ -56,6 +56,7 @@ pub(super) fn prepend(
             Limit::ServesWithout { .. } => None,
         }),
         has_jobs: cluster.has_jobs,
+        has_own_code: has_own_code(cluster),
         may_idle: may_idle(cluster),
     };
     *schedule = schedule.clone().with_first_round(&options, milliseconds(args.time_limit), cluster.seed);

@@ -155,7 +155,7 @@ impl Ramp {
 #[cfg(test)]
 mod tests {
     use checkers::{Process, Value};
-    use workloads::internal::OpError;
+    use model::answer::ErrorCause;
 
     use super::*;
 
@@ -172,7 +172,7 @@ mod tests {
             (0..count).for_each(|thread| ramp.note(thread, &event(now, EventType::Invoke)));
             now += latency_ms * MS;
             let mut completion = event(now, if error.is_some() { EventType::Fail } else { EventType::Ok });
-            completion.extra = error.map(|text| OpError::from(text).into_fields());
+            completion.extra = error.map(|text| ErrorCause::Unserved.error(text).into_fields());
             (0..count).for_each(|thread| ramp.note(thread, &completion));
         }
         ramp.end();

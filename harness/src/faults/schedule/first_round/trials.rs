@@ -31,7 +31,7 @@ pub(super) enum Length {
     Usual,
     /// The usual length, counted from when the other nodes have taken over.
     Failover,
-    /// The longest that a default fault can be, to exhaust the callers' retries and timeouts.
+    /// The longest that a default fault can be, to exhaust the retries and timeouts of the user's code.
     Longest,
 }
 
@@ -82,6 +82,9 @@ pub(super) const CALLER: &[Trial] = &[
     trial(0, Kill, Each, Brief, InJob(Start)),
     trial(2, Kill, One, Brief, InJob(End)),
     trial(3, Kill, All, Brief, Busy),
+    // A change in several steps is left half done only by a kill between them.
+    trial(4, Kill, One, Brief, Busy),
+    trial(5, Kill, One, Brief, Busy),
 ];
 
 /// Servers that are under test themselves.
@@ -90,6 +93,9 @@ pub(super) const SERVERS: &[Trial] = &[
     trial(0, Kill, Serving, Failover, Busy),
     trial(0, Pause, Serving, Failover, Busy),
     trial(1, Kill, All, Brief, Busy),
-    trial(2, Kill, One, Brief, Idle),
+    // It is back before the others miss it.
+    trial(2, Kill, Primary, Brief, Busy),
+    trial(2, Kill, Serving, Brief, Idle),
     trial(2, Partition, One, Usual, Busy),
+    trial(3, Kill, All, Longest, Busy),
 ];

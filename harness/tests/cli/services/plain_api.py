@@ -1,0 +1,81 @@
+"""An API that keeps registers in Redis: plain_api.py DB HOST HABIT."""
+
+import os
+import select
+import socket
+import sys
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+DB, HOST, HABIT = sys.argv[1:]
+lock = threading.Lock()
+last_request = time.monotonic()
+allowed_at = 0
+
+
+def connect():
+    host, port = DB.rsplit(":", 1)
+    return socket.create_connection((host, int(port)), timeout=1)
+
+
+def ask(command):
+    with connect() as connection:
+        connection.sendall(f"{command}\r\nQUIT\r\n".encode())
+        lines = connection.makefile().read().split()
+    if lines[-1:] != ["+OK"] or lines[0].startswith("-"):
+        raise OSError("no answer")
+    return next((line for line in lines if line.isdigit()), "null")
+
+
+def watch_idle_connection():
+    """Like a pool without a listener for errors: a request handles a lost connection, and nothing else does."""
+    while True:
+        try:
+            with connect() as connection:
+                select.select([connection], [], [])
+        except OSError:
+            time.sleep(0.05)
+            continue
+        if time.monotonic() - last_request > 0.15:
+            print("unhandled error of an idle connection", flush=True)
+            os._exit(1)
+
+
+def is_over_rate():
+    """Lets 40 requests a second through."""
+    global allowed_at
+    with lock:
+        if allowed_at > time.monotonic():
+            return True
+        allowed_at = max(allowed_at, time.monotonic() - 0.1) + 0.025
+    return False
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        global last_request
+        last_request = time.monotonic()
+        _, key, *value = self.path.split("/")
+        try:
+            if HABIT == "rate-limit" and is_over_rate():
+                status, body = 429, ""
+            else:
+                status, body = 200, ask(f"SET {key} {value[0]}" if value else f"GET {key}")
+        except OSError:
+            status, body = 500, ""
+        self.send_response(status)
+        self.send_header("Content-Length", len(body))
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+    do_PUT = do_GET
+
+    def log_message(self, *_):
+        pass
+
+
+if HABIT == "idle-crash":
+    threading.Thread(target=watch_idle_connection, daemon=True).start()
+ThreadingHTTPServer.request_queue_size = 128
+ThreadingHTTPServer((HOST, 8000), Handler).serve_forever()

@@ -1,0 +1,63 @@
+//! A run without flags for its faults and clients provokes a common flaw, and accuses no correct service.
+
+use serde_json::json;
+
+use super::{assert_says, execute, run};
+use crate::program::{TestDir, is_installed};
+use crate::verdicts::dir_with_redis;
+
+const TARGET: &str = r#"
+options = { habit = "none" }
+role.db.target = "redis"
+
+[role.api]
+command = "python3"
+args = ["-S", "{{ here }}/api.py", "{{ roles.db.address }}", "{{ node.client_ip }}", "{{ opt.habit }}"]
+port = 8000
+
+[client]
+role = "api"
+protocol = "http"
+read = { get = "/{{ key }}", value = "json" }
+write = { put = "/{{ key }}/{{ value }}", fail = [429] }
+"#;
+
+fn project() -> Option<TestDir> {
+    let dir = dir_with_redis()?;
+    dir.file("target.toml", TARGET);
+    dir.file("api.py", include_str!("plain_api.py"));
+    Some(dir)
+}
+
+#[test]
+fn a_plain_run_finds_a_crash_that_needs_an_idle_connection() {
+    let Some(dir) = project() else { return };
+    let ended = run(&dir, "target.toml --opt habit=idle-crash -r 100 --recovery-limit 3s");
+    assert_says(&ended, "unhandled error of an idle connection");
+    assert_eq!(dir.json("results.json")["failures"][0]["kind"], "server-crash");
+    let history = dir.history();
+    let first_fault = history.iter().position(|event| is_installed(event, "kill")).unwrap();
+    assert!(history[..first_fault].iter().any(|event| event["f"] == "client-count"));
+}
+
+#[test]
+fn a_rate_limit_keeps_the_first_clients_and_the_summary_names_what_was_not_broken() {
+    let Some(dir) = project() else { return };
+    let line = "target.toml --opt habit=rate-limit -f kill@db -t 6s -r 200 --min-operations 300";
+    let ended = run(&dir, line).with_code(0);
+    assert_says(&ended, "never broken: api; only 2 clients, because a rate limit refused requests");
+    let reach = execute(&dir, "check runs/latest --json").with_code(0).json()["reach"].clone();
+    assert_eq!(reach["never_broken"], json!(["api"]));
+    assert_eq!(reach["fewer_clients"], json!({"count": 2, "stopped_by": "rate-limit"}));
+}
+
+#[test]
+fn a_single_server_gets_its_pause_outside_its_kills() {
+    let dir = TestDir::new();
+    let explore = "explore raft-kv -n 1 -f kill,pause -t 10s -r 30 --seed 1 --seeds 100";
+    execute(&dir, explore).with_code(0);
+    for seed in [2, 9, 38] {
+        let line = format!("run raft-kv --backend simulated -n 1 -f kill,pause -t 10s -r 30 --seed {seed}");
+        execute(&dir, &line).with_code(0);
+    }
+}
