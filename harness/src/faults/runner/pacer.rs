@@ -11,6 +11,7 @@
 //! The steps of the first round run one at a time, keep their lengths, and do not wait for uptime.
 
 mod first_round;
+mod retries;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -31,8 +32,6 @@ use crate::faults::trigger::Trigger;
 pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
 /// Without a given time limit, the load goes on until the first round is complete, for at most this long in all.
 pub(crate) const FIRST_ROUND_LIMIT: Duration = Duration::from_secs(90);
-/// A required class whose last step was skipped gets so many further ones. They have the system to themselves.
-const MAX_SECOND_TRIES: usize = 2;
 /// After the time limit, a class is abandoned once this many of its steps had no effect.
 const MAX_RETRIES: usize = 6;
 /// Limits how long the system must serve clients before a fault: normally 1/8 of the fault's duration.
@@ -284,64 +283,6 @@ impl Pacer {
         } else if end == StepEnd::Skipped && self.pacing.retries_skipped && !self.pacing.requires_every_step {
             self.try_again(step);
         }
-    }
-
-    /// Plans a skipped step once more: one of the first round at once, and any other if its fault would be missing.
-    fn try_again(&mut self, step: Step) {
-        if step.is_in_first_round() && !self.is_redrawn(&step) {
-            // If no job has begun in all that time, none may come.
-            self.pending.push_front(Step { id: self.unused_id, after: None, ..step });
-            return self.count_redrawn();
-        }
-        // After the other steps, nothing would cause the event that it waits for.
-        if !step.fault.is_standard() || awaits_event(&step) || !self.is_last_for_its_fault(&step) {
-            return;
-        }
-        let tries = self.second_tries.entry(step.fault.class()).or_default();
-        if *tries < MAX_SECOND_TRIES {
-            *tries += 1;
-            self.append(step);
-        }
-    }
-
-    /// Returns whether the step has a required fault that has not taken effect, and for which no other is planned.
-    fn is_last_for_its_fault(&self, step: &Step) -> bool {
-        let is_planned = |name: &String| self.pending.iter().chain(&self.running).any(|it| it.is_named(name));
-        self.pacing.required.iter().any(|name| step.is_named(name) && !is_planned(name))
-    }
-
-    /// Plans a required fault once more, unless the schedule is explicit or has another step for it. The new id
-    /// gives it other random choices.
-    fn redraw(&mut self, step: Step) {
-        if self.pacing.requires_every_step
-            || self.redrawn >= MAX_RETRIES
-            || !self.is_last_for_its_fault(&step)
-        {
-            return;
-        }
-        // It begins after the others, because one of them may have stopped the traffic.
-        self.append(step);
-    }
-
-    fn append(&mut self, step: Step) {
-        let last_end = self.pending.iter().chain(&self.running).chain([&step]).map(end_ms).max();
-        let at_ms = last_end.unwrap_or_default().saturating_add(1);
-        self.pending.push_back(Step { id: self.unused_id, at_ms, ..step });
-        self.count_redrawn();
-    }
-
-    fn count_redrawn(&mut self) {
-        self.unused_id = self.unused_id.saturating_add(1);
-        self.redrawn += 1;
-    }
-
-    fn is_redrawn(&self, step: &Step) -> bool {
-        step.id >= self.unused_id - self.redrawn as u64
-    }
-
-    /// Returns the number of steps that were added to the schedule.
-    pub(super) fn redrawn(&self) -> usize {
-        self.redrawn
     }
 
     /// Returns the steps to heal early, because the run's downtime budget is used up or no failover will come.

@@ -242,8 +242,8 @@ impl FullSummary<'_> {
                 screen.row("coverage", [[vec![verdict], reach].concat().join("; ")], 4)
             }
             CoverageVerdict::Thin => {
-                let reach = Some(reach.join("; ")).filter(|it| !it.is_empty());
-                screen.row("coverage", [verdict].into_iter().chain(reach), 3);
+                screen.row("coverage", [verdict], 2);
+                screen.row("", (!reach.is_empty()).then(|| reach.join("; ")), 4);
             }
         }
         let has_all = screen.detail.has_all_faults;

@@ -1,5 +1,6 @@
 //! Tests the pacer against simulated systems in virtual time.
 
+use super::retries::MAX_SECOND_TRIES;
 use super::*;
 use crate::faults::profile::Profile;
 use crate::faults::{Fault, FaultSpec, Schedule, ScheduleOptions, Trigger};
@@ -270,7 +271,8 @@ fn first_round(ranks: &[u8], completes_first_round: bool, system: System) -> Run
 #[test]
 fn the_load_ends_with_the_first_round_unless_the_user_has_limited_it() {
     let complete = first_round(&[1; 15], true, INSTANT);
-    assert_eq!((complete.steps.len(), complete.load_ms), (15, 60_000));
+    assert_eq!(complete.steps.len(), 15);
+    assert_eq!(complete.load_ms, complete.steps[14].2);
     let limited = first_round(&[1; 15], false, INSTANT);
     assert!(limited.load_ms == 30_000 && 2 * limited.served_ms >= limited.load_ms, "{}", limited.served_ms);
 }
