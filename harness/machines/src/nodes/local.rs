@@ -18,7 +18,7 @@ use targets::target::Launch;
 use tokio::sync::{Mutex, watch};
 
 use self::group::Group;
-pub(crate) use self::roster::{Roster, STARTS};
+pub(crate) use self::roster::Roster;
 use self::supervised::Outcome;
 use super::disk::{DiskOptions, NO_DISK, NodeDisk};
 use super::keep_task::{Action, KeepTask};

@@ -13,6 +13,7 @@
 //! | `inbox` | where workers report their jobs |
 //! | `process_tree` | finds all processes of a server |
 //! | `proc_scan`, `socket_table` | read processes and sockets from `/proc` |
+//! | `shared_memory` | what the processes of a run without a sandbox would leave behind |
 //! | `throttle`, `limits` | restrict a server's running time, memory and open files |
 //! | `clocks` | skews the wall clock of all processes of a server |
 //! | `disk` | the simulated disk under a node's data |
@@ -36,6 +37,7 @@ pub mod node;
 pub mod proc_scan;
 pub mod process;
 pub mod process_tree;
+pub(crate) mod shared_memory;
 pub(crate) mod socket_table;
 mod throttle;
 mod user;

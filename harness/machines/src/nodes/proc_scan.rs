@@ -68,6 +68,25 @@ impl ProcessId {
     }
 }
 
+/// Moves the descendants of `ancestor` out of a list of processes.
+pub(crate) fn take_descendants(processes: &mut Vec<ProcessInfo>, ancestor: i32) -> Vec<ProcessId> {
+    let mut parents = vec![ancestor];
+    let mut found = Vec::new();
+    while let Some(parent) = parents.pop() {
+        for child in processes.extract_if(.., |process| process.parent == parent) {
+            parents.push(child.identity.pid);
+            found.push(child.identity);
+        }
+    }
+    found
+}
+
+/// Returns the parent of a process, also if that process has ended and is not reaped yet.
+pub(super) fn parent_of(pid: i32) -> Option<i32> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
+}
+
 pub(super) type Resource = libc::__rlimit_resource_t;
 
 /// Returns a limit of the process, and replaces it with `new` if that is given.

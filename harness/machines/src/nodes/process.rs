@@ -35,7 +35,7 @@ use super::node::exit_of;
 use super::proc_scan::ProcessId;
 use super::process_tree::{self, Tag, Threads};
 use super::user::{Peer, User};
-use super::{host_names, log_relay};
+use super::{host_names, log_relay, shared_memory};
 
 /// How long a signal may take to have an effect.
 const SIGNAL_LIMIT: Duration = Duration::from_secs(5);
@@ -236,6 +236,7 @@ impl ServerProcess {
             clock::internal::trust_own_filter();
         }
         let pid = Pid::from_raw(child.id().and_then(|id| i32::try_from(id).ok()).unwrap_or(0));
+        shared_memory::note_start(pid);
         // Attach on this thread, because it is the child's tracer. On error, dropping the child kills
         // it.
         let clock = clock.map(|fault| {
@@ -253,6 +254,7 @@ impl ServerProcess {
             let (expected, asked_to_stop) = (Arc::clone(&expected), Arc::clone(&asked_to_stop));
             async move {
                 let status = child.wait().await.unwrap_or_else(|_| ExitStatus::from_raw(0));
+                shared_memory::look();
                 // Kill any orphaned children, which could hold the server's port.
                 let _ = killpg(pid, Signal::SIGKILL);
                 // A server that crashed just before the harness signalled it still counts as a crash.
@@ -337,6 +339,7 @@ impl ServerProcess {
         // traced once its parent is dead.
         let (processes, _) =
             self.handle.signal_until(Signal::SIGSTOP, FREEZE_LIMIT, Threads::are_halted).await;
+        shared_memory::look();
         // Kill the group too, in case it did not stop. It may already be gone.
         let _ = self.handle.signal(Signal::SIGKILL);
         self.handle.kill_remaining(&processes).await?;

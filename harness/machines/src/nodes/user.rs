@@ -123,8 +123,13 @@ pub(super) struct Peer {
 
 impl Peer {
     pub(super) fn of(pid: i32) -> Option<Self> {
-        let is_lowered = HAS_LOWERED.load(Relaxed)
-            && std::fs::metadata(format!("/proc/{pid}")).ok()?.uid() == Launch::NOBODY;
+        HAS_LOWERED.load(Relaxed).then(|| Peer::of_nobody(pid))?
+    }
+
+    /// The same for a process that another part of the harness may have lowered.
+    pub(super) fn of_nobody(pid: i32) -> Option<Self> {
+        let is_lowered =
+            geteuid().is_root() && std::fs::metadata(format!("/proc/{pid}")).ok()?.uid() == Launch::NOBODY;
         is_lowered.then(|| {
             let before = Peer { real_user: getuid().as_raw(), real_group: getgid().as_raw() };
             set_ids_of_thread(Launch::NOBODY, Launch::NOBODY);

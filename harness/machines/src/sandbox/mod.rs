@@ -208,6 +208,7 @@ pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
         name: c"stormglass-init",
         without_stub: Signal::SIGKILL,
         set_up: &set_up,
+        watch: &|| (),
         clean_up: &|| (),
     })?;
     Ok(Sandbox { privilege, fresh_run, set_up: started.elapsed() })

@@ -5,10 +5,11 @@ use std::os::fd::OwnedFd;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigHandler, SigSet, SigmaskHow, Signal, kill, raise, signal, sigprocmask};
-use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use nix::unistd::{ForkResult, Pid, setpgid};
 
 use super::SandboxError;
+use crate::nodes::shared_memory;
 use crate::output;
 
 /// Exit code of a harness failure.
@@ -37,6 +38,8 @@ pub(super) struct Init<'a> {
     /// The signal that it gets when the stub dies.
     pub(super) without_stub: Signal,
     pub(super) set_up: &'a dyn Fn() -> Result<(), SandboxError>,
+    /// Runs once the controller exists, so it may start a thread.
+    pub(super) watch: &'a dyn Fn(),
     /// Runs before it exits, and again before the stub does.
     pub(super) clean_up: &'a dyn Fn(),
 }
@@ -151,6 +154,7 @@ fn run_init(controller: Pid, init: &Init<'_>) -> ! {
     if std::process::id() != 1 {
         replace_command_line(init.name.to_bytes());
     }
+    (init.watch)();
     let code = loop {
         match waited_for().wait() {
             Ok(Signal::SIGCHLD) => {
@@ -176,13 +180,27 @@ fn run_init(controller: Pid, init: &Init<'_>) -> ! {
 /// Reaps all exited children. If the controller is among them, returns its code.
 fn reap(controller: Pid) -> Option<i32> {
     loop {
-        let status = waitpid(None, Some(WaitPidFlag::WNOHANG));
+        let status = reap_one();
         match status.map(|status| status.pid()) {
             Ok(Some(pid)) if pid != controller => {}
             Ok(None) => return None,
             _ => return exit_code(status, "the controller"),
         }
     }
+}
+
+/// Reaps a child that has exited, if there is one.
+pub(super) fn reap_one() -> nix::Result<WaitStatus> {
+    let ended = waitid(Id::All, WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT);
+    let pid = match ended {
+        Ok(WaitStatus::StillAlive) => return ended,
+        Ok(status) => status.pid(),
+        // nix cannot describe an end by a real-time signal.
+        Err(_) => None,
+    };
+    // Afterwards, nothing shows that its pid was one of the run's.
+    shared_memory::look();
+    waitpid(pid, Some(WaitPidFlag::WNOHANG))
 }
 
 /// Makes the calling process die with init, and lets it write to the terminal.

@@ -1,22 +1,10 @@
 //! The processes of a node, for those who cannot wait until its current task has ended.
 
-use std::fs::File;
-use std::io::Write;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::nodes::clocks::Family;
 use crate::nodes::proc_scan::ProcessId;
 use crate::nodes::process::ProcessHandle;
-
-/// The pipe through which the guardian learns the pid of each server.
-pub(crate) static STARTS: OnceLock<File> = OnceLock::new();
-
-pub(super) fn report_start(pid: i32) {
-    if let Some(mut pipe) = STARTS.get() {
-        // It has room for thousands.
-        let _ = pipe.write_all(&pid.to_ne_bytes());
-    }
-}
 
 #[derive(Default)]
 pub(crate) struct Roster(Mutex<Members>);

@@ -8,7 +8,7 @@ use serde_json::json;
 use targets::target::Launch;
 
 use super::supervised::{Outcome, Pause, Supervised};
-use super::{LocalNode, State, roster};
+use super::{LocalNode, State};
 use crate::nodes::clocks::ServerClock;
 use crate::nodes::limits::OriginalLimits;
 use crate::nodes::node::{Answer, DATA};
@@ -124,7 +124,6 @@ impl LocalNode {
         let (pid, handle) = (process.pid(), process.handle());
         if let Some(mut members) = members {
             members.started.push(handle.clone());
-            roster::report_start(pid);
         }
         let started = Supervised {
             name: name.clone(),
