@@ -9,6 +9,7 @@ use machines::output::{self, print_error, print_json};
 use serde_json::{Value as Json, json};
 
 use crate::commands::cli::DoctorArgs;
+use crate::engine::backend::sandbox_policy::VARIABLE;
 use crate::engine::doctor;
 use crate::faults::FaultClass;
 
@@ -30,17 +31,14 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     if args.json {
         return print_json(&json!({"capabilities": findings, "faults": faults, "endpoints": endpoints}));
     }
-    output::out(doctor::render(&findings).trim_end());
-    output::out("");
+    output::out(output::wrap("", 0, &what_works(&findings, &faults)));
     output::out(doctor::render_faults(&faults).trim_end());
-    if findings.iter().any(|finding| finding.name == "sandbox" && !finding.works) {
-        output::out("\nLocal nodes run without a sandbox here, so `network` cannot change packets.");
-    }
     output::out("\nWith --endpoint, these faults work without any of the capabilities:");
     for (class, kinds) in endpoints {
         output::out(format_args!("  {class}: {}", kinds.join(", ")));
     }
     output::out("  command, drill, pause@clients, kill@clients");
+    output::out(format_args!("\n{}", doctor::render(&findings).trim_end()));
     if let Some(flags) = doctor::missing_container_flags(&findings) {
         output::out(format_args!("\n{flags}"));
     }
@@ -48,6 +46,20 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
         output::out(format_args!("\n{advice}"));
     }
     Exit::Valid
+}
+
+/// Says what a user can do here without changing the machine.
+fn what_works(findings: &[doctor::Finding], faults: &[doctor::FaultFinding]) -> String {
+    let local = faults.iter().filter(|it| it.backend == doctor::Backend::Local);
+    let working = local.clone().filter(|it| it.works == Some(true)).count();
+    let count = format!("Simulation works, and so do {working} of {} faults on local nodes.", local.count());
+    if findings.iter().any(|finding| finding.name == "sandbox" && finding.works) {
+        return count;
+    }
+    format!(
+        "{count} They run without a sandbox here, so `network` cannot change packets, and your own programs need \
+         {VARIABLE}=optional. A hunt leaves out the default faults that need a sandbox."
+    )
 }
 
 /// Runs the probes on each host.

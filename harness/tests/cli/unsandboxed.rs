@@ -7,12 +7,14 @@ use std::process::Command;
 
 use nix::errno::Errno;
 use nix::sys::signal::Signal;
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
 use crate::driver::Driver;
 use crate::program::{
     LIMIT, Running, TestDir, finish, refuse_system_call, send, skip_missing, stormglass, wait_until,
 };
+
+mod shared_memory;
 
 fn confined(mut command: Command) -> Command {
     command.env_remove("STORMGLASS_SANDBOX");
@@ -68,7 +70,8 @@ fn a_correct_cluster_is_valid_and_a_seeded_bug_is_found() {
         "2s",
     ]);
     let stdout = Running::start(confined(run)).end_within(5 * LIMIT).with_code(1).stdout;
-    assert!(stdout.contains("Stale read"), "{stdout}");
+    let is_stale = ["Stale read", "Read went back"].iter().any(|title| stdout.contains(title));
+    assert!(is_stale, "{stdout}");
     dir.assert_nothing_is_left();
 }
 
@@ -167,5 +170,55 @@ fn a_paused_daemon_does_not_outlive_sigkill() {
         send(victim, Signal::SIGKILL);
         drop(test);
         dir.assert_nothing_is_left();
+    }
+}
+
+#[test]
+fn doctor_begins_with_what_works() {
+    let text = finish(confined(stormglass(["doctor"]))).with_code(0).stdout;
+    assert!(text.starts_with("Simulation works, and so do "), "{text}");
+    assert!(text.find("kill         yes").unwrap() < text.find("to fix").unwrap(), "{text}");
+    assert!(!text.contains("every fault on local nodes"), "{text}");
+}
+
+/// Interrupts a hunt once it has saved its plan. Returns its results and its summary.
+fn begin_hunt(dir: &TestDir, args: &str) -> (Json, String) {
+    let mut command = consenting(stormglass(["hunt", "--json", "-r", "50", "--jobs", "1"]));
+    command.args(args.split(' ')).arg("--out").arg(dir.out());
+    let mut hunt = Running::start(command);
+    let summary = |entry: std::fs::DirEntry| std::fs::read_to_string(entry.path().join("summary.md")).ok();
+    let summary =
+        hunt.await_some("a summary", |_| std::fs::read_dir(dir.out()).ok()?.flatten().find_map(summary));
+    hunt.signal(Signal::SIGINT);
+    (hunt.end_within(LIMIT).json(), summary)
+}
+
+#[test]
+fn a_hunt_leaves_out_the_defaults_that_need_a_sandbox() {
+    let (hunt, summary) = begin_hunt(&TestDir::new(), "raft-kv");
+    assert_eq!(hunt["unavailable"], json!({}));
+    let left_out = hunt["left_out"]["left out without a sandbox"].as_array().unwrap();
+    assert!(["disk:torn", "network:loss"].iter().all(|name| left_out.contains(&json!(name))), "{left_out:?}");
+    assert!(summary.contains("Left out without a sandbox: "), "{summary}");
+}
+
+#[test]
+fn a_hunt_cannot_pass_without_a_fault_that_the_user_has_named() {
+    if !has_redis() {
+        return;
+    }
+    for (survives, flags, expected) in [
+        ("'default', 'network'", "", &[][..]),
+        ("'default', 'disk:torn'", "", &["disk"]),
+        ("'kill', 'network:loss'", "", &["network:loss"]),
+        ("'default'", " --require-faults", &["disk", "network:loss"]),
+    ] {
+        let dir = TestDir::new();
+        let text = std::fs::read_to_string(own_redis(&dir, 6390, "", "--dir {{ node.data }}")).unwrap();
+        let target = dir.file("target.toml", &format!("{text}[hunt]\nsurvives = [{survives}]"));
+        let (hunt, _) = begin_hunt(&dir, &format!("{target} -n 2{flags}"));
+        let is_missed = |name: &&str| hunt["unavailable"].get(*name).is_some();
+        let missed = Vec::from_iter(["disk", "network:loss"].into_iter().filter(is_missed));
+        assert_eq!(missed, expected, "{survives}");
     }
 }

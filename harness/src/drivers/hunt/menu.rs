@@ -8,6 +8,7 @@ use serving::internal::shuffle::Deed;
 use targets::adapter::HuntSettings;
 use targets::internal::Role;
 
+use super::lacking::{is_demanded, lacking_classes, needs_sandbox};
 use crate::drivers::failure_search::activity::role_row;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::flags::hunt::HuntArgs;
@@ -30,6 +31,7 @@ const TIMING_FLAGS: [&str; 4] = ["when", "at_elections", "max_faults", "fault_in
 const SHAPES: [PartitionKind; 3] = [PartitionKind::One, PartitionKind::Halves, PartitionKind::Bridge];
 const UNPROMISED: &str = "not promised by the target";
 const UNAVAILABLE: &str = "unavailable here";
+const NEEDS_SANDBOX: &str = "left out without a sandbox";
 
 pub(super) struct Menu {
     /// Each workload with a plan of it.
@@ -53,7 +55,7 @@ pub(super) struct Menu {
     /// The rows of the table.
     pub(super) varieties: Vec<String>,
     pub(super) left_out: BTreeMap<String, Vec<String>>,
-    /// The promised classes that apply to the target and that this machine lacks, with the cause and the remedy.
+    /// The faults that the user has named and that this machine lacks, with the cause and the remedy.
     pub(super) unavailable: BTreeMap<String, String>,
 }
 
@@ -265,6 +267,8 @@ impl Menu {
                 let mut scenario = calm.clone();
                 scenario.args.faults = Some(choice.entry.clone());
                 scenario.args.nodes = *nodes;
+                // The plan must say what is lacking, and not refuse.
+                scenario.args.require_faults = false;
                 match scenario.plan() {
                     Ok(plan) => plans.push(plan),
                     // Only a plan knows whether an unknown word is the name of a process.
@@ -280,14 +284,20 @@ impl Menu {
                 // No real node has these, so their absence says nothing about this machine.
                 (None, true) if choice.is_any_of(FaultClass::Network, &HOLDS_MESSAGES) => continue,
                 (None, true) => {
-                    let lacking = BTreeMap::from_iter(plans.iter().flat_map(lacking_classes));
+                    let mut lacking = BTreeMap::from_iter(plans.iter().flat_map(lacking_classes));
+                    let needs_sandbox = needs_sandbox(&choice, self.plan());
                     // What the target, its size or the backend rules out is no gap. A command is the target's own
                     // definition, so it always applies.
-                    if lacking.is_empty() && choice.class() != Some(FaultClass::Command) {
+                    if lacking.is_empty() && !needs_sandbox && choice.class() != Some(FaultClass::Command) {
                         continue;
                     }
-                    self.unavailable.extend(lacking);
-                    UNAVAILABLE
+                    if lacking.is_empty() && needs_sandbox {
+                        lacking.extend(choice.row().map(|variety| (variety, doctor::NO_SANDBOX.to_owned())));
+                    }
+                    if is_demanded(&choice, &self.settings.survives, args) {
+                        self.unavailable.extend(lacking);
+                    }
+                    if needs_sandbox { NEEDS_SANDBOX } else { UNAVAILABLE }
                 }
                 (None, false) => continue,
                 (Some(plan), false) if !args.unpromised => {
@@ -374,17 +384,6 @@ fn is_worth_promising(choice: &Choice, plan: &Plan) -> bool {
     // A wipe deletes the files of a node, which only a replica can restore.
     let has_replicated_files = plan.target.about().uses_disk && plan.nodes.len() > 1;
     choice.class() != Some(FaultClass::Wipe) || has_replicated_files
-}
-
-/// Returns the classes of a plan that another machine could inject, each with what this one lacks.
-fn lacking_classes(plan: &Plan) -> BTreeMap<String, String> {
-    if plan.impossible.is_empty() {
-        return BTreeMap::new();
-    }
-    let applies = |class: &&FaultClass| **class != FaultClass::Disk || plan.target.about().uses_disk;
-    let lack =
-        |class: &FaultClass| Some((class.to_string(), doctor::lack_of_machine(*class, plan.backend.kind())?));
-    plan.fault_classes.iter().filter(applies).filter_map(lack).collect()
 }
 
 /// Returns the workloads that the flags allow, or else the error of the first.

@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `menu` | the workloads and faults to choose from |
+//! | `lacking` | the faults that this machine lacks, and whether a hunt can pass without them |
 //! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
 //! | `classics` | the runs that come before the drawn ones |
 //! | `shuffles` | the runs that decide about single events |
@@ -42,6 +43,7 @@ mod findings;
 mod folder;
 mod handovers;
 mod issue;
+mod lacking;
 mod lanes;
 mod machine;
 mod measure;

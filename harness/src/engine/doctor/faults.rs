@@ -12,6 +12,8 @@ use crate::faults::kinds::network_fault::Carrier;
 use crate::faults::kinds::{network, shuffle};
 use crate::faults::{FaultClass, PartitionKind, simulated};
 
+pub(crate) const NO_SANDBOX: &str = "there is no sandbox; to fix: see `stormglass doctor`";
+
 /// Returns the kinds of a class that the proxy injects between clients and existing servers.
 pub(crate) fn kinds_on_endpoints(class: FaultClass) -> Vec<&'static str> {
     match class {
@@ -217,7 +219,7 @@ fn first_lack(
 /// Returns what this machine lacks for a class that the backend has, with the remedy.
 pub(crate) fn lack_of_machine(class: FaultClass, backend: BackendKind) -> Option<String> {
     if backend == BackendKind::Loopback && class == FaultClass::Disk {
-        return Some("there is no sandbox; to fix: see `stormglass doctor`".to_owned());
+        return Some(NO_SANDBOX.to_owned());
     }
     let needs = needs(backend, class).ok()?;
     let place = backend.capabilities().servers;

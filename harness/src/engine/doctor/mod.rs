@@ -26,7 +26,7 @@ pub(crate) use apparmor::apparmor_advice;
 pub(crate) use container::missing_container_flags;
 pub use faults::{Backend, FaultFinding, faults, faults_on_host, render_faults};
 pub(crate) use faults::{
-    kinds_on_endpoints, lack_of_backend, lack_of_machine, never_available, unavailable_reason,
+    NO_SANDBOX, kinds_on_endpoints, lack_of_backend, lack_of_machine, never_available, unavailable_reason,
 };
 pub use table::render;
 
@@ -60,13 +60,13 @@ const CAPABILITIES: &[Capability] = &[
         name: "sandbox",
         attempt: kernel::sandbox,
         fix: "run as root, or allow user namespaces",
-        faults: &["every fault on local nodes"],
+        faults: &["disk and packet faults on local nodes", "keeping your programs off the real network"],
     },
     Capability {
         name: "user namespaces",
         attempt: kernel::user_namespace,
         fix: "set sysctl user.max_user_namespaces above 0, and kernel.unprivileged_userns_clone=1 if it exists",
-        faults: &["every fault on local nodes, unless run as root"],
+        faults: &["the sandbox, unless run as root"],
     },
     Capability {
         name: "TAP",
@@ -79,7 +79,7 @@ const CAPABILITIES: &[Capability] = &[
         name: "AF_PACKET",
         attempt: kernel::packet,
         fix: "run as root or allow user namespaces, on a kernel with CONFIG_VETH and CONFIG_PACKET",
-        faults: &["partition, delay, loss on local nodes without TAP", "client partitions on local nodes"],
+        faults: &["partition, delay, loss in a sandbox without TAP", "client partitions in a sandbox"],
     },
     Capability {
         name: "nftables",

@@ -18,6 +18,8 @@ pub fn render(findings: &[Finding]) -> String {
             paragraph(&mut table, "", &format!("needed for: {}", finding.faults.join("; ")));
         }
         if let Some(fix) = finding.fix {
+            let earlier = findings.iter().find(|it| it.fix == Some(fix)).filter(|it| it.name != finding.name);
+            let fix = earlier.map_or_else(|| fix.to_owned(), |it| format!("see \"{}\" above", it.name));
             paragraph(&mut table, "", &format!("to fix: {fix}"));
         }
     }
