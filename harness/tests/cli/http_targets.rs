@@ -22,6 +22,8 @@ class Handler(BaseHTTPRequestHandler):
         if self.path not in data: self.answer(404)
         elif mode == "forgets" or mode == "cuts" and reads % 3 == 0: self.answer(200)
         elif mode == "complains" and reads % 3 == 0: self.answer(200, b"error: no leader")
+        elif mode == "mixes" and reads % 10 == 0: self.answer(200, b'{"stored": true}')
+        elif mode == "mixes": self.answer(200, b'{"value": %s}' % data[self.path])
         else: self.answer(200, data[self.path] + b"\n")
     def do_PUT(self):
         value = self.rfile.read(int(self.headers["Content-Length"]))
@@ -103,6 +105,19 @@ fn an_error_text_is_a_client_mistake_unless_the_file_explains_it() {
     }
     let write = r#", done = '"error" not in text', unknown = '"EOF" in text'"#;
     assert_no_accusation("complains", r#", unknown = '"error" in text'"#, write);
+}
+
+#[test]
+fn an_answer_that_does_not_fit_is_a_warning_unless_the_file_explains_it() {
+    for (unknown, warns) in [("", true), (", unknown = '\"stored\" in text'", false)] {
+        let dir = TestDir::new();
+        let Some(ended) = run(&dir, "mixes", &format!(", value = 'json.value'{unknown}"), "") else { return };
+        let stdout = ended.without_violation().stdout;
+        assert_eq!(stdout.contains("to `read` had a status of success"), warns, "{stdout}");
+        let checkers = &dir.json("results.json")["checkers"];
+        assert_eq!(checkers["unfit-answers"]["details"]["warning"].to_string().contains("stored"), warns);
+        assert!(checkers["clients"].is_null(), "{stdout}");
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use checkers::internal::{Guarantee, JobPromise};
 use checkers::registry::TRANSACTION_CONSISTENCY;
 use serde::Deserialize;
 
-use crate::judgement::rules::broken_rules;
+use crate::judgement::rules::{broken_rules, unfit_answers};
 use crate::record::check_results::CheckerResult;
 use crate::record::measurements::{LimitStatus, Measurement};
 use crate::record::run_results::RunResults;
@@ -132,6 +132,7 @@ fn guarantees(plan: &StoredPlan, checker: &str, result: &CheckerResult) -> Vec<S
             None => "the delivery of queued elements".to_owned(),
         },
         Guarantee::Execution => execution(result).to_owned(),
+        Guarantee::Unknown if checker == unfit_answers::NAME => return Vec::new(),
         // A run knows of the user's rules only if one is broken, and an excused assertion claims nothing.
         Guarantee::Unknown if checker == broken_rules::NAME => match result.verdict {
             Verdict::Invalid => "your own rules".to_owned(),

@@ -16,7 +16,7 @@ use super::rules::room::{self, Room};
 use super::rules::{
     assertions, availability, broken_rules, capped_list, corrupt_answers, crashes, early_end, fault_effect,
     final_reads, incomplete, interference, invariants, late_data, limits, log_errors, old_data, recovery,
-    replicas, stranded_jobs, timeouts, unfinished, unobserved_sync, unsettled, user_tests,
+    replicas, stranded_jobs, timeouts, unfinished, unfit_answers, unobserved_sync, unsettled, user_tests,
 };
 use crate::record::check_results::{CheckerResult, CheckerResults, HARNESS, SERVICE};
 use crate::record::coverage::Coverage;
@@ -119,6 +119,7 @@ fn add_violations(record: &Record<'_>, plan: &StoredPlan, checked: &mut CheckerR
         checked.0.extend(availability::check(history, plan).map(entry(availability::NAME)));
     }
     checked.0.extend(timeouts::check(operations, log, plan).map(entry(timeouts::NAME)));
+    checked.0.extend(unfit_answers::check(operations).map(entry(unfit_answers::NAME)));
 }
 
 fn withdraw_unproven(record: &Record<'_>, plan: &StoredPlan, checked: &mut CheckerResults) {

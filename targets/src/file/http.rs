@@ -177,11 +177,11 @@ fn interpret(rule: &Rule, answered: &Answered, templates: &Templates) -> Result<
             // A value that a filter has refused must not pass as an outage.
             let is_mistake = rule.purpose == Purpose::StoreRead && matches!(no_value, NoValue::Refused(_));
             let problem = format!("{}; the response was {}", no_value.into_error(), reply.brief());
-            ClientError::unanswered(if is_mistake {
-                format!("{MISTAKE}{problem}; {REMEDY}")
+            if is_mistake {
+                ClientError::unanswered(format!("{MISTAKE}{problem}; {REMEDY}"))
             } else {
-                problem
-            })
+                ClientError::unanswered(problem).with_code(model::answer::UNFIT)
+            }
         })?,
     };
     let value = serde_json::from_value(value).map(parse_strings);

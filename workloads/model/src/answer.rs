@@ -4,6 +4,8 @@ use checkers::{Extra, Value};
 
 /// How the error of an answer begins that does not fit its request. It is a code of the client protocol.
 pub const MISTAKE: &str = "client mistake: ";
+/// The code of a response that has a status of success, and lacks what the target file takes from it.
+pub const UNFIT: &str = "unfit-answer";
 /// The field of a completion with the protocol's code for its error, such as `503`, `READONLY` or `40001`.
 const CODE: &str = "code";
 

@@ -13,8 +13,8 @@ use machines::interrupt::Interrupt;
 use nix::sys::signal::Signal;
 use results::compose::exit_code;
 use results::internal::{
-    Awaited, Damage, Failure, FailureKind, Gap, Judgement, LongerWaitEvent, Tested, excused_assertion,
-    stable, with_clients,
+    Awaited, Damage, Failure, FailureKind, Gap, Judgement, LongerWaitEvent, Tested, repeated_warning, stable,
+    with_clients,
 };
 use results::nemesis::NemesisLog;
 use results::run_results::RunResults;
@@ -97,7 +97,7 @@ impl Sample {
             reason: if anomalies.is_empty() { reason } else { with_clients(&reason, results, history) },
             anomalies,
             tested: Tested::of(results, &log, &judgement),
-            excused_assertion: excused_assertion(results),
+            excused_assertion: repeated_warning(results),
             damage: Damage::of(results),
             lacks_room: judgement.gaps.contains(&Gap::NoRoom),
             longer_waits: LongerWaitEvent::all(&log).map(|wait| wait.awaited).collect(),

@@ -79,7 +79,7 @@ pub struct Hunt {
     pub late: u64,
     /// The workload and the seed of the first of them.
     pub late_runs: Vec<(String, u64)>,
-    /// The first run in which a failed assertion was excused.
+    /// The first run in which a failed assertion was excused, or an answer did not fit `value`.
     pub excused_assertion: Option<WarnedRun>,
     /// What all its runs did to a user's servers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -102,7 +102,7 @@ pub struct Hunt {
     pub varieties: Vec<String>,
     /// The varieties that are not tested, by reason.
     pub left_out: BTreeMap<String, Vec<String>>,
-    /// The promised classes that this machine cannot inject, each with the cause and the remedy.
+    /// The faults that the user has named and this machine cannot inject, each with the cause and the remedy.
     pub unavailable: BTreeMap<String, String>,
     /// What became of the faults of each promised class that was tried.
     pub attempts: BTreeMap<String, ClassAttempts>,

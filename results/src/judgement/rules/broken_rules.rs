@@ -12,13 +12,12 @@ use crate::judgement::kind::FailureKind;
 use crate::judgement::observation::{Excuse, ExcuseRule, Observation, ObservationKind};
 use crate::record::nemesis::events::{BrokenRuleEvent, phase};
 use crate::record::nemesis::{Mark, NemesisLog};
-use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
 use crate::text::shorten;
 use crate::text::words::{clean, counted};
 
 pub(crate) const NAME: &str = "client-rules";
-const WARNING: &str = "warning";
+pub(super) const WARNING: &str = "warning";
 /// For a plan that does not state its operation timeout, in ms.
 const USUAL_OP_TIMEOUT_MS: u64 = 2_000;
 /// How much of a message after its first line is in the sentence.
@@ -67,11 +66,6 @@ pub(crate) fn check(
         None => CheckResult::valid("none").with(WARNING, warning(&observations)),
     };
     Some(Observation::attach(&observations, result))
-}
-
-/// Returns the warning of a run in which every failed assertion was excused. Commands that pass the run repeat it.
-pub fn excused_assertion(results: &RunResults) -> Option<String> {
-    Some(results.checker(NAME)?.details.get(WARNING)?.as_str()?.to_owned())
 }
 
 struct Circumstances {

@@ -7,6 +7,7 @@
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
 //! | `lost_node`, `unfinished`, `late_data`, `interference`, `old_data`, `capped_list`, `unobserved_sync` | which violations are not proven |
 //! | `coverage`, `progress`, `incomplete`, `unsettled`, `final_reads`, `fault_effect`, `room` | whether the run tested enough |
+//! | `unfit_answers` | a warning, where a correct system may do the same |
 //! | `gaps` | whether an `unknown` is harmless |
 //!
 //! Missing data is not called lost while it still arrives, a process is down or a queue has stopped delivering. A
@@ -51,6 +52,7 @@ pub(crate) mod room;
 pub(crate) mod stranded_jobs;
 pub(crate) mod timeouts;
 pub(crate) mod unfinished;
+pub(crate) mod unfit_answers;
 pub(crate) mod unobserved_sync;
 pub(crate) mod unsettled;
 pub(crate) mod user_tests;

@@ -15,7 +15,9 @@ pub(crate) struct Wording {
 impl Wording {
     pub(crate) fn of(fields: Option<&Extra>) -> Self {
         let text = text(fields);
-        let code = fields.and_then(model::answer::code).or_else(|| code_in(&text));
+        // The body of an unfit answer may have the real code.
+        let recorded = fields.and_then(model::answer::code).filter(|code| *code != model::answer::UNFIT);
+        let code = recorded.or_else(|| code_in(&text));
         let words = text.chars().filter(|c| !c.is_ascii_digit()).map(|c| c.to_ascii_lowercase()).collect();
         Wording { code: code.map(str::to_owned), words }
     }

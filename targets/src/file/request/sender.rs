@@ -239,8 +239,10 @@ impl Sender {
     /// If the answer cannot be interpreted, the outcome is unknown.
     fn meaning(&self, request: &Request, reply: &Reply, scope: &Scope) -> Result<Meaning, ClientError> {
         let meaning = request.meaning(reply, &self.around.templates, scope);
-        meaning
-            .map_err(|error| ClientError::unanswered(format!("{error}; the response was {}", reply.brief())))
+        meaning.map_err(|error| {
+            let error = ClientError::unanswered(format!("{error}; the response was {}", reply.brief()));
+            if (200..300).contains(&reply.status) { error.with_code(model::answer::UNFIT) } else { error }
+        })
     }
 
     async fn call(&mut self, op: &Op) -> Sent<Reply> {

@@ -15,7 +15,7 @@ use crate::judgement::failures::Judgement;
 use crate::judgement::kind::FailureKind;
 use crate::judgement::known::acceptance::Acceptance;
 use crate::judgement::known::issue::KnownIssue;
-use crate::judgement::rules::broken_rules::excused_assertion;
+use crate::judgement::rules::unfit_answers::repeated_warning;
 use crate::judgement::service_level::ServiceLevel;
 use crate::judgement::tested::{Operations, Purpose, Tested};
 use crate::judgement::verdict::sentence;
@@ -180,7 +180,7 @@ impl RunRecord {
         let tested = Tested::of(results, &NemesisLog::default(), &judgement);
         record.details.untested = !tested.counts_for(Purpose::Tolerance);
         record.details.without_success = tested.operations.unsuccessful();
-        record.details.excused_assertion = excused_assertion(results);
+        record.details.excused_assertion = repeated_warning(results);
         record.details.damage = damage_lines(results);
         if record.run.exit_code != exit_code::VALID
             || service == ServiceLevel::Low
