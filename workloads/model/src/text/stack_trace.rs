@@ -33,7 +33,8 @@ pub fn frames(lines: &[&str]) -> Vec<bool> {
     let is_frame = |(at, line): (usize, &&str)| {
         let (text, next) = (line.trim_start(), lines.get(at + 1).copied().unwrap_or_default());
         let is_indented = text.len() < line.len();
-        let is_place = is_indented && ["at ", "from ", "... "].iter().any(|word| text.starts_with(word));
+        let is_place = is_indented
+            && ["at ", "from ", "... ", "[... lines matching "].iter().any(|word| text.starts_with(word));
         is_in_block = line.eq_ignore_ascii_case("stack backtrace:")
             || (is_place && line.ends_with(" {"))
             || (is_in_block && (is_indented || *line == "}" || line.starts_with("note: ")));
@@ -101,14 +102,17 @@ pub fn last_with_traces<'a, 'l>(lines: &'a [&'l str], count: usize) -> &'a [&'l 
 /// Shortens each long stack trace to its start. The last line of the log stays. Of a chain of causes in Java, only
 /// the last keeps any frames.
 pub fn abridged<'l>(lines: &[&'l str]) -> Vec<&'l str> {
+    let bare = Vec::from_iter(lines.iter().map(|line| without_process_name(line)));
     let (mut kept, mut depth) = (Vec::new(), 0);
-    for (at, (line, is_frame)) in lines.iter().zip(frames(lines)).enumerate() {
+    for (at, (line, is_frame)) in lines.iter().zip(frames(&bare)).enumerate() {
         if is_frame && line.is_empty() {
             continue;
         }
         if line.starts_with("Caused by: ") {
             kept.truncate(kept.len() - std::mem::take(&mut depth).min(KEPT + 1));
         }
+        // Node.js continues the trace of an error with that of its `error` event, and the error's properties.
+        let is_frame = is_frame || depth > 0 && bare[at].starts_with("Emitted 'error' event");
         depth = if is_frame { depth + 1 } else { 0 };
         if depth <= KEPT || at + 1 == lines.len() {
             kept.push(*line);
@@ -140,6 +144,13 @@ mod tests {
                 "Error: ENOENT",
                 "    at f (a.js:3:9)",
                 "    at g (a.js:1:1) {\n  errno: -2,\n  code: 1,\n  path: 2\n}\n\nNode.js",
+            ),
+            (
+                "Error: Connection terminated unexpectedly",
+                "    at f (a.js:3:9)",
+                "Emitted 'error' event on BoundPool instance at:\n    at g (b.js:1:1)\n    at h (b.js:2:1)\n    \
+                 [... lines matching original stack trace ...]\n    at i (b.js:3:1) {\n  client: Client {\n    \
+                 port: 1\n  }\n}\n\nNode.js v20.1.0",
             ),
             ("TypeError: boom", "    at f (/a/node.js:3:9)", "\nNode.js v20.1.0"),
             ("Exception in thread \"main\" a.Error: boom", "\tat a.B.c(B.java:3)", "\t... 3 more"),
