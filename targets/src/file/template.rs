@@ -31,6 +31,8 @@ impl Default for Templates {
     fn default() -> Self {
         let mut environment = Environment::new();
         environment.set_undefined_behavior(UndefinedBehavior::Strict);
+        // Only then does an error name what is undefined. The default depends on the build's profile.
+        environment.set_debug(true);
         environment.set_fuel(Some(FUEL));
         // A line that contains only a `{% … %}` tag produces no output.
         let syntax =
@@ -245,6 +247,7 @@ impl Scope {
         peers: Option<&Peers>,
         members: Option<&BTreeSet<Name>>,
     ) -> Result<Self, FileError> {
+        let own_name = node.name.as_str();
         let names = |(at, node): (usize, &NodeAddress)| {
             object([
                 ("name", Value::from(node.name.as_str())),
@@ -252,6 +255,7 @@ impl Scope {
                 ("ip", Value::from(node.peer.to_string())),
                 ("announced_ip", Value::from(crate::types::unsandboxed::announced(node.peer).to_string())),
                 ("client_ip", Value::from(node.client.to_string())),
+                ("data", Value::from(data_of(node.name.as_str(), own_name, data).display().to_string())),
             ])
         };
         let nodes: Vec<Value> = cluster.iter().enumerate().map(names).collect();
@@ -274,6 +278,18 @@ impl Scope {
         }
         Ok(scope.with([("peers", Value::from(written.join(&peers.join)))]))
     }
+}
+
+/// Returns the data directory of `node`, given that of the node `own`. Each backend puts it into a directory whose name
+/// ends with the node's, or gives every node the same path.
+fn data_of(node: &str, own: &str, own_data: &Path) -> PathBuf {
+    let renamed = || {
+        let dir = own_data.parent()?;
+        let prefix = dir.file_name()?.to_str()?.strip_suffix(own)?;
+        let is_whole_name = prefix.is_empty() || prefix.ends_with('-');
+        is_whole_name.then_some(dir.with_file_name(format!("{prefix}{node}")).join(own_data.file_name()?))
+    };
+    renamed().unwrap_or_else(|| own_data.to_owned())
 }
 
 /// Converts a minijinja error to an error at the corresponding line of the file.
@@ -330,6 +346,24 @@ mod tests {
         for (first, second) in lines.iter().flat_map(|first| lines.map(|second| (first, second))) {
             let template = format!("{}{}.", first.0, second.0);
             assert_eq!(render(&[&template]), Ok(vec![format!("{}{}.", first.1, second.1)]));
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_undefined_field_in_every_profile() {
+        let error = render(&["{% for n in [ports] %}{{ n.date }}{% endfor %}"]).unwrap_err();
+        assert_eq!(error, "`n.date` is undefined");
+    }
+
+    #[test]
+    fn the_data_of_a_peer_is_where_its_backend_puts_it() {
+        for (own, expected) in [
+            ("/n1/runs/7/nodes/n1/data", "/n1/runs/7/nodes/n2/data"),
+            ("/cache/7-n1/data", "/cache/7-n2/data"),
+            ("/node/data", "/node/data"),
+            ("data", "data"),
+        ] {
+            assert_eq!(data_of("n2", "n1", Path::new(own)), Path::new(expected));
         }
     }
 
