@@ -277,7 +277,15 @@ impl<'a> Action<'a> {
             Action::Rows => answer
                 .and_then(|rows| sorted_rows(rows.as_list()?))
                 .ok_or(r#"a list of integers, or of {"val": integer, "sts": integer or decimal string}"#),
-            Action::Send { .. } => require(answer, is_offset, "the offset of the message, an integer from 0"),
+            // Kafka confirms a repeated send without an offset, which its drivers give as -1 or as nothing.
+            Action::Send { .. } if answer.is_none_or(|it| it.is_nil() || it.as_int() == Some(-1)) => {
+                Ok(Value::Nil)
+            }
+            Action::Send { .. } => require(
+                answer,
+                is_offset,
+                "the offset of the message, an integer from 0, or null if there is none",
+            ),
             Action::Poll { .. } => {
                 let is_entry = |entry: &Value| {
                     entry

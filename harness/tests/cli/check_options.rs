@@ -363,8 +363,12 @@ fn unusual_shapes_are_understood_or_refused() {
     let dir = TestDir::new();
     let send = r#"send {"key":7,"message":1} 0; send {"key":7,"message":2} 1"#;
     let last = r#"poll {"key":7,"from":0,"pass":"last"}"#;
+    let unplaced = r#"send {"key":7,"message":1} 0; send {"key":7,"message":2} null"#;
+    let end = |from: u8| format!(r#"poll {{"key":7,"from":{from},"pass":"last"}} []"#);
     let transfer = r#"transfer {"from":0,"to":1,"amount":3} null"#;
     for (words, operations, code, text) in [
+        ("-w kafka", &*format!("{unplaced}; {last} [[0,1],[1,2]]; {}", end(2)), 0, "VALID"),
+        ("-w kafka", &format!("{unplaced}; {last} [[0,1]]; {}", end(1)), 1, "acknowledged"),
         ("--model register", "set 1 1; set 2 2; get null 1", 1, "Stale read"),
         ("-w rw-register", r#"txn [["W",1,1]] [["W",1,1]]; txn [["R",1,null]] [["R",1,1]]"#, 0, "VALID"),
         (

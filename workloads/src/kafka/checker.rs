@@ -135,6 +135,10 @@ enum Kind<'h> {
         offset: i64,
         message: ValueRef<'h>,
     },
+    /// A send that was confirmed without an offset.
+    Unplaced {
+        message: ValueRef<'h>,
+    },
     /// `pass` marks a final poll.
     Poll {
         from: i64,
@@ -165,7 +169,7 @@ fn step<'h>(operation: &Operation<'h>) -> Result<Option<Step<'h>>, DecodeError> 
         return Ok(None);
     };
     let kind = match message.filter(|_| f == "send") {
-        Some(_) if answer.value.is_nil() => None,
+        Some(message) if answer.value.is_nil() => Some(Kind::Unplaced { message }),
         Some(message) => {
             let offset =
                 answer.value.as_int().ok_or_else(|| bad(ret, "an offset as its answer", answer.value))?;
@@ -189,7 +193,7 @@ fn is_all_polled(history: &History) -> bool {
     let (mut sent, mut polled) = (Vec::new(), HashSet::new());
     for Step { key, kind, .. } in steps(history).flatten() {
         match kind {
-            Kind::Send { message, .. } => sent.push((key, message)),
+            Kind::Send { message, .. } | Kind::Unplaced { message } => sent.push((key, message)),
             Kind::Poll { found, .. } => polled.extend(found.into_values().map(|message| (key, message))),
         }
     }
@@ -208,9 +212,22 @@ fn missing_message(history: &History) -> Option<Proof> {
     };
     // The message, invocation and completion of each send, by key and offset.
     let mut sent: HashMap<ValueRef<'_>, BTreeMap<i64, _>> = HashMap::new();
+    // The same for the sends whose offset no poll has shown yet.
+    let mut unplaced: HashMap<ValueRef<'_>, Vec<_>> = HashMap::new();
     for Step { key, call, ret, kind } in steps(history).flatten() {
         let log = sent.entry(key).or_default();
+        let waiting: &mut Vec<(ValueRef<'_>, usize, usize)> = unplaced.entry(key).or_default();
+        if let Kind::Poll { found, .. } = &kind {
+            waiting.retain(|send| match found.iter().find(|(_, message)| **message == send.0) {
+                Some((offset, _)) => {
+                    log.entry(*offset).or_insert(*send);
+                    false
+                }
+                None => true,
+            });
+        }
         match kind {
+            Kind::Unplaced { message } => waiting.push((message, call, ret)),
             Kind::Send { offset, message } => _ = log.insert(offset, (message, call, ret)),
             Kind::Poll { pass: None, .. } => {}
             Kind::Poll { from, pass: Some(pass), found } => {
@@ -227,6 +244,15 @@ fn missing_message(history: &History) -> Option<Proof> {
                          missing from the final poll at event {ret}"
                     );
                     return Some(proof("lost", sentence, [*send, call], key, &[*offset]));
+                }
+                let is_at_end = end.is_some() && found.is_empty();
+                let lost = waiting.iter().find(|(_, _, acknowledged)| is_at_end && *acknowledged < call);
+                if let Some((message, send, acknowledged)) = lost {
+                    let sentence = format!(
+                        "message {message} was acknowledged at event {acknowledged} without an offset, but is \
+                         missing from all polls up to the final one at event {ret}"
+                    );
+                    return Some(proof("lost", sentence, [*send, call], key, &[from]));
                 }
             }
         }

@@ -21,6 +21,8 @@ pub(super) struct Logs {
     ends: Vec<Ends>,
     /// The keys with acknowledged messages that no consumer has reached.
     unpolled: BTreeSet<usize>,
+    /// The messages of each key that were acknowledged without an offset.
+    unplaced: HashMap<usize, Vec<i64>>,
     /// The offset from which each thread polls each key next.
     positions: HashMap<(Thread, usize), i64>,
     /// Whether the workload commits offsets itself. A client then must not do so after a poll.
@@ -90,6 +92,8 @@ pub(super) struct Load {
     shares_messages: bool,
     /// The key of each thread's last operation.
     asked: HashMap<Thread, usize>,
+    /// The message of each thread's last operation, if that is a send.
+    sending: HashMap<Thread, i64>,
     /// The commit that each thread owes for its last poll.
     owed: HashMap<Thread, Op>,
 }
@@ -107,6 +111,7 @@ impl Load {
             last_message: 0,
             shares_messages: workload.shares_messages,
             asked: HashMap::new(),
+            sending: HashMap::new(),
             owed: HashMap::new(),
         }
     }
@@ -116,6 +121,7 @@ impl Generator for Load {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let Some(&thread) = ctx.free.first() else { return Next::Pending(None) };
         self.asked.remove(&thread);
+        self.sending.remove(&thread);
         if let Some(commit) = self.owed.remove(&thread) {
             return Next::Invoke(thread, commit);
         }
@@ -140,6 +146,7 @@ impl Generator for Load {
         // Each log starts at another message, so that an answer from the wrong log still shows.
         self.last_message = if self.shares_messages { *key as i64 + *sends } else { self.last_message + 1 };
         self.asked.insert(thread, *key);
+        self.sending.insert(thread, self.last_message);
         Next::Invoke(thread, Op::new("send", map([name(*key), ("message", self.last_message.into())])))
     }
 
@@ -149,6 +156,9 @@ impl Generator for Load {
         {
             let mut logs = lock(&self.logs);
             logs.note(thread, key, &event.value);
+            if let Some(message) = self.sending.remove(&thread).filter(|_| event.value.is_nil()) {
+                logs.unplaced.entry(key).or_default().push(message);
+            }
             if let Some(end) = end_of(&event.value).filter(|_| logs.commits) {
                 self.owed.insert(thread, Op::new("write", Value::pair(offset_register(key), end - 1)));
             }
@@ -170,6 +180,8 @@ pub(super) struct FinalPolls {
     keys: Vec<usize>,
     /// The position in the current key.
     from: i64,
+    /// The messages before that position.
+    seen: BTreeSet<i64>,
     /// When the operation in flight was invoked.
     asked_at: Option<u64>,
     not_before: u64,
@@ -185,9 +197,16 @@ impl FinalPolls {
             is_waiting: false,
             keys: Vec::new(),
             from: 0,
+            seen: BTreeSet::new(),
             asked_at: None,
             not_before: 0,
         }
+    }
+
+    fn has_read_all(&self, key: usize) -> bool {
+        let logs = lock(&self.logs);
+        let mut unplaced = logs.unplaced.get(&key).into_iter().flatten();
+        self.from >= logs.ends[key].sent && unplaced.all(|message| self.seen.contains(message))
     }
 }
 
@@ -217,7 +236,9 @@ impl Generator for FinalPolls {
     fn update(&mut self, _thread: Thread, event: &Event) {
         let asked_at = self.asked_at.take_if(|_| event.event_type != EventType::Invoke);
         let Some((_, &key)) = asked_at.zip(self.keys.last()) else { return };
-        let is_over = asked_at >= self.deadline || self.from >= lock(&self.logs).ends[key].sent;
+        let entries = event.value.as_list().into_iter().flatten();
+        self.seen.extend(entries.filter_map(|entry| entry.as_pair()?.1.as_int()));
+        let is_over = asked_at >= self.deadline || self.has_read_all(key);
         match end_of(&event.value) {
             Some(end) if end > self.from => {
                 self.from = end;
@@ -228,6 +249,7 @@ impl Generator for FinalPolls {
             _ if event.event_type == EventType::Ok && is_over => {
                 self.keys.pop();
                 self.from = 0;
+                self.seen.clear();
                 self.is_waiting = false;
             }
             _ => {

@@ -16,7 +16,7 @@ class Log(Server):
             return self.io.ok(request.id, self.messages.pop(0)[1] if is_due else None)
         if request.f == "send":
             self.messages.append(request.value["message"])
-            return self.io.ok(request.id, len(self.messages) - 1)
+            return self.io.ok(request.id, len(self.messages) - 1 if self.io.options["offsets"] else -1)
         visible = min(int(self.io.now / self.io.options["pause"]), self.io.options["limit"])
         return self.io.ok(request.id, list(enumerate(self.messages[:visible]))[request.value["from"] :])
 

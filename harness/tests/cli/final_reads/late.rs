@@ -144,12 +144,15 @@ fn a_simulated_backlog_is_awaited_while_it_shrinks() {
         "stormglass_simulation.py",
         include_str!("../../../../targets/helpers/simulated/python/stormglass_simulation.py"),
     );
-    let target = "workloads = ['kafka', 'queue']\noptions = { pause = 1, limit = 1000 }\n\
+    let target = "workloads = ['kafka', 'queue']\noptions = { pause = 1, limit = 1000, offsets = 1 }\n\
                   simulation.command = ['/usr/bin/python3', 'backlog.py']";
     let log = "-w kafka --opt keys=1 --opt messages-per-key=1000";
     for (setting, workload, flags, code) in [
         ("", log, "", 0),
         ("", log, "--opt limit=10", 1),
+        // A broker may confirm a send without an offset.
+        ("", log, "--opt offsets=0", 0),
+        ("", log, "--opt offsets=0 --opt limit=10", 1),
         ("", log, "--opt pause=2 --recovery-limit 1s", 2),
         // The probes of the final phase take longer than the limit, like every other element.
         ("", "-w queue", "--opt pause=10 --recovery-limit 3s", 0),

@@ -180,8 +180,11 @@ mod tests {
             read "rows" [{"val":1,"sts":"12:00"}] -
             read "rows" [{"val":2,"sts":10},{"val":1,"sts":"9.5"}] [{"val":1,"sts":"9.5"},{"val":2,"sts":10}]
             read "rows" [{"val":2,"sts":7},{"val":1,"sts":7}] [{"val":1,"sts":7},{"val":2,"sts":7}]
-            send {"key":"k","message":1} -1 -
-            send {"key":"k","message":1} - -
+            send {"key":"k","message":1} -1 null
+            send {"key":"k","message":1} - null
+            send {"key":"k","message":1} null null
+            send {"key":"k","message":1} -2 -
+            send {"key":"k","message":1} "0" -
             poll {"key":"k","from":0} [[0,"1"]] -
             poll {"key":"k","from":0} null -"#;
         check(&Rules::default(), lines);
