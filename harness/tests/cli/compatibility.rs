@@ -29,6 +29,7 @@ const SECOND: Release = Release { commit: "3f281a2", suites: &["shards/*", "shar
 const THIRD: Release = Release { commit: "82b6e2b", suites: &["suite-suite"] };
 const FOURTH: Release = Release { commit: "b2c3169", suites: &[] };
 const FIFTH: Release = Release { commit: "61cdbdb", suites: &[] };
+const SIXTH: Release = Release { commit: "249d50a", suites: &[] };
 
 #[derive(Clone, Copy)]
 struct Release {
@@ -80,7 +81,7 @@ impl Release {
 
 /// Returns the releases that the binary under test must support.
 fn releases() -> impl Iterator<Item = Release> {
-    let all = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
+    let all = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH];
     let last = std::env::var("STORMGLASS_RELEASE")
         .map_or(all.len(), |commit| all.iter().position(|it| it.commit == commit).expect("a release"));
     all.into_iter().take(last + 1)

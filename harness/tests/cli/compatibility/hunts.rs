@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value as Json;
 
-use super::{FIFTH, FOURTH, Release, THIRD, command, copy_of, find, releases_with_hunts};
+use super::{FIFTH, FOURTH, Release, SIXTH, THIRD, command, copy_of, find, releases_with_hunts};
 use crate::program::finish;
 
 fn findings(hunt: &Json) -> impl Iterator<Item = &Json> {
@@ -98,9 +98,14 @@ fn known_fingerprints_of_other_failures_than_anomalies_match() {
 
 #[test]
 fn findings_of_scenarios_keep_their_cases_and_fingerprints() {
-    let Some(samples) = FIFTH.supported_samples() else { return };
-    let copy = copy_of(&samples);
-    for fingerprint in ["both-succeeded: stock:order+order", "partial-request: stock:order"] {
+    for (release, fingerprint) in [
+        (FIFTH, "both-succeeded: stock:order+order"),
+        (FIFTH, "partial-request: stock:order"),
+        // Its case has the outcomes of serial requests.
+        (SIXTH, "both-succeeded: stock:order+order"),
+    ] {
+        let Some(samples) = release.supported_samples() else { continue };
+        let copy = copy_of(&samples);
         let (anomaly, _) = fingerprint.split_once(':').unwrap();
         let folders = find(copy.path(), &format!("hunt/hunt-*/findings/{anomaly}-*"));
         let folder = folders[0].display();
