@@ -277,10 +277,7 @@ impl<'a> Action<'a> {
             Action::Rows => answer
                 .and_then(|rows| sorted_rows(rows.as_list()?))
                 .ok_or(r#"a list of integers, or of {"val": integer, "sts": integer or decimal string}"#),
-            // Kafka confirms a repeated send without an offset, which its drivers give as -1 or as nothing.
-            Action::Send { .. } if answer.is_none_or(|it| it.is_nil() || it.as_int() == Some(-1)) => {
-                Ok(Value::Nil)
-            }
+            Action::Send { .. } if answer.is_none_or(lacks_offset) => Ok(Value::Nil),
             Action::Send { .. } => require(
                 answer,
                 is_offset,
@@ -302,6 +299,11 @@ impl<'a> Action<'a> {
             }
         }
     }
+}
+
+/// Kafka confirms a repeated send without an offset, which its drivers give as -1 or as nothing.
+pub(crate) fn lacks_offset(answer: &Value) -> bool {
+    answer.is_nil() || answer.as_int() == Some(-1)
 }
 
 fn require(

@@ -13,7 +13,7 @@ use checkers::{
 
 use super::generator::end_of;
 use super::offsets::is_about_offsets;
-use crate::action::map;
+use crate::action::{lacks_offset, map};
 use crate::adapted::{Adapter, Editor};
 
 pub(super) struct Logs;
@@ -44,6 +44,7 @@ impl Adapter for Logs {
             let (f, message) = (Value::from(event.f.as_str()), request["message"].clone());
             let answer = std::mem::take(&mut event.value);
             let step = match (event.f.as_str(), event.event_type == EventType::Ok) {
+                ("send", true) if lacks_offset(&answer) => vec![f, key, Value::pair(Value::Nil, message)],
                 ("send", true) => vec![f, key, Value::pair(answer, message)],
                 ("send", false) => vec![f, key, message],
                 (_, true) => {
@@ -169,7 +170,7 @@ fn step<'h>(operation: &Operation<'h>) -> Result<Option<Step<'h>>, DecodeError> 
         return Ok(None);
     };
     let kind = match message.filter(|_| f == "send") {
-        Some(message) if answer.value.is_nil() => Some(Kind::Unplaced { message }),
+        Some(message) if lacks_offset(&answer.value.to_value()) => Some(Kind::Unplaced { message }),
         Some(message) => {
             let offset =
                 answer.value.as_int().ok_or_else(|| bad(ret, "an offset as its answer", answer.value))?;

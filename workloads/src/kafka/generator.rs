@@ -8,7 +8,7 @@ use checkers::{Event, EventType, Value};
 use rand::Rng;
 
 use super::{Kafka, offsets};
-use crate::action::map;
+use crate::action::{lacks_offset, map};
 use crate::client::Op;
 use crate::common::FINAL_READ_PAUSE;
 use crate::generator::{Context, Generator, Next, Thread, nanoseconds};
@@ -156,7 +156,7 @@ impl Generator for Load {
         {
             let mut logs = lock(&self.logs);
             logs.note(thread, key, &event.value);
-            if let Some(message) = self.sending.remove(&thread).filter(|_| event.value.is_nil()) {
+            if let Some(message) = self.sending.remove(&thread).filter(|_| lacks_offset(&event.value)) {
                 logs.unplaced.entry(key).or_default().push(message);
             }
             if let Some(end) = end_of(&event.value).filter(|_| logs.commits) {
