@@ -71,6 +71,7 @@ mod compatibility;
 mod containers;
 mod data_loss;
 mod databases;
+mod deposed_primary;
 mod documentation;
 mod driver;
 mod endpoints;

@@ -24,6 +24,7 @@ use crate::clients::protocol::Protocol;
 use crate::clients::redis::RedisProtocol;
 use crate::clients::redis::lock::PrimaryLock;
 use crate::clients::store_client::StoreClient;
+use crate::clients::succession::follow;
 
 /// The minimum delay between attempts to acquire. It is short compared with the time that a lock is
 /// held, so that a contender notices a premature release.
@@ -168,6 +169,10 @@ pub struct StoreAndLock {
 /// Creates the client for a named lock, or returns `None` if the system has no locks.
 pub type MakeLock = Box<dyn Fn(&str) -> Option<LockClient> + Send>;
 
+fn with_succession(store: StoreClient, op_timeout: Duration) -> Box<dyn Client> {
+    if store.follows_one_primary() { follow(store, op_timeout) } else { Box::new(store) }
+}
+
 impl StoreAndLock {
     /// Wraps `store`. Each lock is created with `make` on first use.
     pub fn new(store: Box<dyn Client>, make: MakeLock) -> Self {
@@ -186,7 +191,7 @@ impl StoreAndLock {
             let lock = protocol.lock(&address, name)?;
             Some(LockClient::with_service(lock, op_timeout).named(process.to_string()))
         };
-        Self::new(Box::new(store), Box::new(make))
+        Self::new(with_succession(store, op_timeout), Box::new(make))
     }
 
     /// Creates a Redis client whose locks follow the primary. `store` creates a client for a timeout.
@@ -196,13 +201,13 @@ impl StoreAndLock {
         process: Process,
         op_timeout: Duration,
     ) -> Self {
-        let data = store(op_timeout);
+        let data = with_succession(store(op_timeout), op_timeout);
         let make = move |name: &str| {
             // The inner client must give up first, because its error names the cause.
             let lock = PrimaryLock::new(store(op_timeout.mul_f64(0.9)), &protocol, name, process);
             Some(LockClient::with_service(Box::new(lock), op_timeout))
         };
-        Self::new(Box::new(data), Box::new(make))
+        Self::new(data, Box::new(make))
     }
 
     fn lock(&mut self, name: &str) -> Option<&mut LockClient> {

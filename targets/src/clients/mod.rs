@@ -14,6 +14,7 @@
 //! | `driver` | what a protocol declares about itself |
 //! | `lock_service`, `locks` | the trait that a lock implements, and the client for all locks |
 //! | [`store_client`] | a workload client on top of any protocol |
+//! | `primary_client`, `succession` | following a primary by a probe, and what clients do while two nodes claim that role |
 //! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`], `consul`, `mongodb`, `mysql`, `nats`, `rabbitmq` | one product each: its client, its errors and its descriptor |
 //! | `interactive`, `sql` | transactions that run step by step, and their SQL |
 //! | `socket`, [`stream`], [`web`] | TCP, Unix, TLS and HTTP connections |
@@ -36,6 +37,7 @@ mod mongodb;
 mod mysql;
 pub(crate) mod nats;
 pub mod postgres;
+pub(crate) mod primary_client;
 pub(crate) mod product;
 pub(crate) mod protocol;
 mod rabbitmq;
@@ -48,6 +50,7 @@ pub(crate) mod standing;
 pub mod store;
 pub mod store_client;
 pub mod stream;
+pub(crate) mod succession;
 pub mod web;
 pub mod zookeeper;
 

@@ -1,7 +1,7 @@
 //! The protocol-independent interface to a store.
 
 use checkers::Value;
-use workloads::Op;
+use workloads::{Action, Op};
 
 use super::error::ClientError;
 pub use crate::compat::protocol::{Connection, Protocol};
@@ -196,6 +196,13 @@ impl<'a> Request<'a> {
         };
         ClientError::refused(format!("this store does not support `{name}`"))
     }
+}
+
+/// Returns whether an operation of a built-in workload changes nothing.
+pub(super) fn is_read_only(op: &Op) -> bool {
+    Request::of(op).is_some_and(|request| request.is_read_only())
+        || Action::of(op).is_some_and(|action| action.is_read_only())
+        || matches!(op.f.as_str(), "outcome" | "watch")
 }
 
 /// Encodes a value for storage. The encoding is JSON, so numbers are plain digits.

@@ -20,7 +20,8 @@ use super::definite::ErrorClass;
 use super::error::ClientError;
 use super::protocol::{Connection, Protocol};
 use super::redis::{IS_REPLICA, Redirect};
-use super::store::Request;
+use super::store::{Request, is_read_only};
+use super::succession::{Claims, Statuses, Steered};
 
 /// The pause after every node has been tried once.
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
@@ -139,6 +140,11 @@ impl StoreClient {
     /// Lets the client use servers that `directory` finds later.
     pub(crate) fn with_directory(self, directory: Arc<dyn Directory>) -> Self {
         StoreClient { directory: Some(directory), ..self }
+    }
+
+    /// A directory knows better where each key is served.
+    pub(super) fn follows_one_primary(&self) -> bool {
+        self.route == Route::Primary && self.directory.is_none()
     }
 
     /// Returns the client that must perform `op`.
@@ -402,9 +408,6 @@ impl Perform for StoreClient {
         if request.is_none() && !self.protocol.supports_custom(op) {
             return Outcome::fail(format!("this store does not support `{}` with {}", op.f, op.value));
         }
-        let is_read_only = request.is_some_and(|request| request.is_read_only())
-            || Action::of(op).is_some_and(|action| action.is_read_only())
-            || matches!(op.f.as_str(), "outcome" | "watch");
         let mut result = self.responsible(op).perform_with_failover(op, request).await;
         // The home node has no replica of another shard's key.
         if op.f == *"final-read" && result.as_ref().is_err_and(|error| error.reason.contains("MOVED ")) {
@@ -424,12 +427,35 @@ impl Perform for StoreClient {
                 ),
             ) => Outcome::Ok(found),
             (Ok(_), _) => Outcome::Ok(op.value.clone()),
-            (Err(error), _) => error.into_outcome(is_read_only),
+            (Err(error), _) => error.into_outcome(is_read_only(op)),
         }
     }
 
     fn node(&self) -> Option<&Name> {
         self.nodes.get(self.current).map(|server| &server.name)
+    }
+}
+
+impl Steered for StoreClient {
+    fn position(&self) -> usize {
+        self.preferred
+    }
+
+    fn go_to(&mut self, node: usize) {
+        // A new connection checks the role, which may have changed since the client was last there.
+        if std::mem::replace(&mut self.preferred, node) != node {
+            self.nodes.iter_mut().for_each(|server| server.connection = None);
+        }
+        self.served.clear();
+    }
+
+    fn is_read(&self, op: &Op) -> bool {
+        is_read_only(op)
+    }
+
+    fn claims(&self) -> Arc<dyn Claims> {
+        let addresses = self.nodes.iter().map(|server| server.address.clone()).collect();
+        Arc::new(Statuses { protocol: Arc::clone(&self.protocol), addresses })
     }
 }
 

@@ -10,14 +10,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use checkers::{Name, Process};
 use serving::internal::CollectTree;
-use workloads::Client;
+use workloads::{Client, Op};
 
 use super::client::Transport;
 use super::definition::Definition;
 use super::open::FileClient;
 use super::option::OptionDefinition;
-use super::primary_client::{Candidate, PrimaryClient, RoleProbe};
 use super::probes::{self, ReadyProbe};
+use super::role_probe::RoleProbe;
 use super::template::Scope;
 use super::validate::placeholder_cluster;
 use super::{FileError, FileTarget, Stage, command, option_error};
@@ -29,6 +29,9 @@ use crate::adapter::{
     About, Adapter, Basis, Capabilities, Drills, Guarantees, HuntSettings, Hunting, Inspection, Installation,
     Lifecycle, Processes, UserPrograms, WorkloadDefault,
 };
+use crate::client_program::Programs;
+use crate::clients::primary_client::{Candidate, PrimaryClient, Routing};
+use crate::clients::succession::follow;
 use crate::types::drill::{Drill, DrillOutcome, DrillRequest};
 use crate::types::fault_command::CommandContext;
 use crate::types::unsandboxed::Needs;
@@ -158,12 +161,17 @@ impl Adapter for FileTarget {
             .and_then(|scope| client.role_probe(primary.as_ref(), &self.templates, &scope));
         let Some(primary) = probe.map_err(|e| e.to_string())?.cloned() else { return open(home).await };
         let mut nodes = Vec::new();
+        let mut scopes = Vec::new();
         for (at, node) in cluster.iter().enumerate() {
-            let scope = scope(node).map_err(|e| e.to_string())?;
-            nodes.push(Candidate { name: node.name.clone(), scope, client: open(at).await? });
+            scopes.push(scope(node).map_err(|e| e.to_string())?);
+            nodes.push(Candidate { name: node.name.clone(), client: open(at).await? });
         }
-        let probe = RoleProbe { primary, templates: Arc::clone(&self.templates), dir: self.base_dir.clone() };
-        Ok(Box::new(PrimaryClient::new(nodes, home, probe, options.op_timeout)))
+        let probe =
+            RoleProbe { primary, templates: Arc::clone(&self.templates), dir: self.base_dir.clone(), scopes };
+        let programs = Programs::current();
+        let is_read = Box::new(move |op: &Op| programs.rules.is_read_only(op));
+        let routing = Routing { claims: Arc::new(probe), is_read, writes: client.writes };
+        Ok(follow(PrimaryClient::new(nodes, home, routing, options.op_timeout), options.op_timeout))
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {

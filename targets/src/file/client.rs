@@ -12,6 +12,7 @@ use super::request::session::{self, Session};
 use super::scenario::Scenarios;
 use super::template::{Scope, Templates};
 use crate::clients::driver::{ANY_OR_PRIMARY, Driver, Settings};
+use crate::clients::primary_client::Writes;
 use crate::clients::product::Product;
 use crate::clients::protocol::Protocol;
 use crate::clients::store_client::Route;
@@ -25,6 +26,8 @@ pub struct ClientDefinition {
     /// The route to use unless `reads = "primary"`.
     route: Route,
     reads: Option<Text>,
+    /// Where changes go with `reads = "primary"`.
+    pub(super) writes: Writes,
     protocol: ProtocolDefinition,
     /// The fields that count as absent if they are empty.
     optional_fields: Vec<&'static str>,
@@ -76,7 +79,7 @@ impl ProtocolDefinition {
                 Self::BuiltIn { driver, fields }
             }
             ProtocolName::Http => {
-                let rules = ["anywhere", "read", "write", "cas", "add", "elements"];
+                let rules = ["anywhere", "writes", "read", "write", "cas", "add", "elements"];
                 allow(&[&rules[..], &session::FIELDS].concat()).map_err(|error| FileError {
                     reason: format!("{}; any other request belongs in a [scenario.NAME] table", error.reason),
                     ..error
@@ -84,7 +87,7 @@ impl ProtocolDefinition {
                 Self::Http(Arc::new(Rules::read(table)?))
             }
             ProtocolName::Program => {
-                allow(&[&["command", "cas"][..], &session::FIELDS].concat())?;
+                allow(&[&["command", "cas", "writes"][..], &session::FIELDS].concat())?;
                 Self::program(table)?
             }
         })
@@ -148,6 +151,7 @@ impl ClientDefinition {
             address,
             route: Route::Home,
             reads: None,
+            writes: Writes::default(),
             protocol: ProtocolDefinition::Absent,
             optional_fields: Vec::new(),
             session: Arc::default(),
@@ -165,10 +169,19 @@ impl ClientDefinition {
             None => table.required("address", "for example \"{{ node.client_ip }}:6379\"")?.text()?,
         };
         let route = if table.flag_or("anywhere", false)? { Route::Anywhere } else { Route::Home };
+        let writes = table.optional("writes", |field| {
+            if table.get("reads").is_none() {
+                return Err(field.at.error(
+                    "this field only has an effect with reads = \"primary\"; add that, or remove it",
+                ));
+            }
+            field.choice(&[("primary", Writes::Primary), ("any", Writes::Home)])
+        })?;
         Ok(ClientDefinition {
             address,
             route,
             reads: table.text_of("reads")?,
+            writes: writes.unwrap_or_default(),
             protocol,
             optional_fields: Vec::new(),
             session: Arc::new(Session::read(table)?),

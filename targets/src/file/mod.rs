@@ -15,7 +15,7 @@
 //! | `probes`, `command` | readiness and primary probes |
 //! | `cluster`, `step`, `keep`, `formation` | the `[cluster]` table, and performing its steps |
 //! | `secret` | secret options that the setup sets |
-//! | `client`, `http`, `open`, `primary_client` | the `[client]` table and its clients |
+//! | `client`, `http`, `open`, `role_probe` | the `[client]` table and its clients |
 //! | `request`, `scenario`, `own_requests` | one request; the `[scenario.NAME]` tables; their interface to the harness |
 //! | `faults` | the `[fault.NAME]` tables |
 //! | `own_workloads`, `workload_defaults` | the file's workloads, and what the system guarantees |
@@ -47,10 +47,10 @@ mod open;
 mod option;
 mod own_requests;
 mod own_workloads;
-mod primary_client;
 mod probes;
 mod request;
 mod restart;
+mod role_probe;
 mod scenario;
 mod secret;
 mod service;

@@ -4,6 +4,7 @@
 //! knows is thus decided by `--opt behavior` alone, and not by the timing of messages.
 
 mod client;
+mod following;
 mod server;
 
 use std::path::Path;
@@ -12,6 +13,7 @@ use async_trait::async_trait;
 use checkers::Process;
 use serving::simple::System;
 use workloads::Client;
+use workloads::internal::reference::Behavior;
 
 use crate::adapter::{About, Adapter, Capabilities};
 use crate::systems::in_repo::client_address;
@@ -59,6 +61,9 @@ impl Adapter for Reference {
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
         let node = cluster.get(home).ok_or("the cluster has no such node")?;
+        if options.get("behavior") == Some(Behavior::DeposedPrimary.name()) {
+            return Ok(following::open(cluster, home, process, options.op_timeout));
+        }
         Ok(Box::new(client::ReferenceClient::new(client_address(node), process, options.op_timeout)))
     }
 

@@ -43,6 +43,7 @@ behaviors! {
     GrantsTwice "grants-twice" "grants a held lock, and names two leaders in a term",
     StopsAnswering "stops-answering" "stops answering after a while",
     NeverFinishes "never-finishes" "leaves some distributed transactions undecided",
+    DeposedPrimary "deposed-primary" "has a former primary that keeps its role for 1 s, reads old data and lets writes hang",
 }
 
 impl Behavior {
@@ -68,7 +69,7 @@ impl Behavior {
 
     /// Returns whether a store of one node is correct despite this behavior.
     pub fn needs_replicas(self) -> bool {
-        use Behavior::{EmptyNode, LaggingReplica, NeverReplicates, StaleNode};
-        matches!(self, LaggingReplica | NeverReplicates | EmptyNode | StaleNode)
+        use Behavior::{DeposedPrimary, EmptyNode, LaggingReplica, NeverReplicates, StaleNode};
+        matches!(self, LaggingReplica | NeverReplicates | EmptyNode | StaleNode | DeposedPrimary)
     }
 }

@@ -125,9 +125,11 @@ impl DryRun {
     }
 }
 
-/// Returns the broken stores that only a checker can detect. Every run notices a store that stops answering.
+/// Returns the broken stores that only a checker can detect. Every run notices a store that stops answering, and a
+/// deposed primary needs clients that follow the primary.
 pub(crate) fn broken() -> impl Iterator<Item = Behavior> {
-    Behavior::ALL.iter().copied().filter(|it| it.is_broken() && *it != Behavior::StopsAnswering)
+    let needs_run = |it: &Behavior| matches!(it, Behavior::StopsAnswering | Behavior::DeposedPrimary);
+    Behavior::ALL.iter().copied().filter(move |it| it.is_broken() && !needs_run(it))
 }
 
 /// Applies `is_rejected` to each broken store. Returns `None` if it also rejects the correct one.

@@ -24,5 +24,5 @@ mod workers;
 pub use behavior::Behavior;
 pub use dry_run::{Detection, detections};
 pub use request::{Request, is_read};
-pub use store::{Answer, Store};
+pub use store::{Answer, IS_PRIMARY, Store};
 pub use workers::REPORTS;

@@ -15,12 +15,17 @@ use super::workers::{MESSAGE_HOLD, REPORTS, Workers};
 use crate::action::map;
 use crate::client::{Op, Outcome};
 
+/// The request that asks a node whether it is the primary.
+pub const IS_PRIMARY: &str = "is-primary";
+
 /// One in this many changes is affected. It is a prime, because workloads send their requests in small cycles.
 const ONE_IN: u64 = 7;
 /// The number of changes or answers before a node falls behind, or the store stops.
 const HEALTHY_FOR: u64 = 20;
 /// It exceeds every default of `settle`, but not that of `--recovery-limit`.
 const LAG: Duration = Duration::from_secs(12);
+/// How long a deposed primary keeps its role.
+const OVERLAP: Duration = Duration::from_secs(1);
 const LATEST_REQUEST_SECONDS: u64 = 8;
 const LEASES_KEPT: u32 = 5;
 const REVISIONS_KEPT: usize = 3;
@@ -75,9 +80,11 @@ pub struct Store {
     behavior: Behavior,
     /// One state for each node. Unless a behavior sets a node apart, it uses the state of the `primary`.
     replicas: Vec<State>,
-    /// The node that lags, is empty or is stale.
+    /// The node that lags, is empty, is stale or is deposed.
     odd: usize,
     primary: usize,
+    /// When the odd node learns that it was deposed. It is the primary until this is set.
+    resigns_at: Option<Duration>,
     /// What happens at each time, in order.
     later: BTreeMap<Duration, Vec<Later>>,
     /// The requests to apply again, each after the number of changes at which that happens.
@@ -99,6 +106,7 @@ impl Store {
             replicas: (0..nodes).map(|_| State::default()).collect(),
             odd: odd % nodes,
             primary: (odd + 1) % nodes,
+            resigns_at: None,
             later: BTreeMap::new(),
             repeats: VecDeque::new(),
             requests: 0,
@@ -128,6 +136,9 @@ impl Store {
 
     /// Performs a request.
     pub fn perform(&mut self, request: &Request<'_>) -> Answer {
+        if request.op.f == IS_PRIMARY {
+            return Answer::ok(Value::Bool(self.claims_role(request)));
+        }
         if !self.adds_amounts {
             return self.respond(request);
         }
@@ -149,6 +160,9 @@ impl Store {
             return Answer::ok(new.map(|(_, report)| to_value(report)).collect());
         }
         self.requests += 1;
+        if let Some(left) = self.overlap_left(request).filter(|_| !is_read(request.op)) {
+            return Answer { delay: left, ..Answer::fail("no longer the primary") };
+        }
         match request.op.f.as_str() {
             _ if self.behavior == Behavior::StopsAnswering && self.requests > HEALTHY_FOR => Answer::NONE,
             "open" => self.prepare(request),
@@ -167,10 +181,23 @@ impl Store {
         }
     }
 
+    /// Returns for how long the node of a request remains a deposed primary, if it is one.
+    fn overlap_left(&self, request: &Request<'_>) -> Option<Duration> {
+        let left = self.resigns_at?.checked_sub(request.now)?;
+        (request.node == self.odd && !left.is_zero()).then_some(left)
+    }
+
+    fn claims_role(&self, request: &Request<'_>) -> bool {
+        let is_before_failover = self.behavior == Behavior::DeposedPrimary && self.resigns_at.is_none();
+        let primary = if is_before_failover { self.odd } else { self.primary };
+        request.node == primary || self.overlap_left(request).is_some()
+    }
+
     /// Returns the state from which a request is answered.
     fn replica_of(&self, request: &Request<'_>) -> usize {
         match self.behavior {
             Behavior::NeverReplicates => request.node % self.replicas.len(),
+            Behavior::DeposedPrimary if self.overlap_left(request).is_none() => self.primary,
             other if other.needs_replicas() && request.node == self.odd && is_read(request.op) => self.odd,
             _ => self.primary,
         }
@@ -208,6 +235,10 @@ impl Store {
             (Behavior::ForgetsWrites, _) => changes.clear(),
             (Behavior::LaggingReplica | Behavior::StaleNode, _) if count <= HEALTHY_FOR => {
                 self.apply(self.odd, &changes);
+            }
+            (Behavior::DeposedPrimary, _) if count <= HEALTHY_FOR => {
+                self.apply(self.odd, &changes);
+                self.resigns_at = (count == HEALTHY_FOR).then_some(now + OVERLAP);
             }
             (Behavior::LaggingReplica, _) => {
                 changes.iter().for_each(|change| self.defer(now + LAG, self.odd, change.clone()));

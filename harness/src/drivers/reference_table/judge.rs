@@ -78,12 +78,20 @@ impl Judged {
         workload.extend(promise.map(|promise| format!("--opt=promise={promise}")));
         let waits = section.heading.contains("lock")
             || matches!(timed, Behavior::NoIsolation | Behavior::LateRequests);
-        let time_limit = if waits || rate == Some(100) { "1500ms" } else { "150ms" };
+        let time_limit = match timed {
+            _ if waits || rate == Some(100) => "1500ms",
+            // Without reads, the clients wait at the old primary until it resigns.
+            Behavior::DeposedPrimary if section.heading.starts_with("convergence") => "1500ms",
+            Behavior::DeposedPrimary => "500ms",
+            _ => "150ms",
+        };
+        // A timeout must not be what frees the clients that wait at a deposed primary.
+        let op_timeout = if timed == Behavior::DeposedPrimary { "2s" } else { "400ms" };
         // Only an awkward store has something to wait for.
         let recovery_limit = if timed.is_broken() || timed == Behavior::Correct { "1s" } else { "15s" };
         let flags = format!(
             "reference --backend simulated --faults none --opt behavior={} --opt odd-node=n{odd_node} -n {nodes} -c 6 \
-             -t {time_limit} --op-timeout 400ms --recovery-limit {recovery_limit} --seed {}{} -w",
+             -t {time_limit} --op-timeout {op_timeout} --recovery-limit {recovery_limit} --seed {}{} -w",
             behavior.name(),
             nodes + odd_node + rate.unwrap_or(7),
             rate.map(|rate| format!(" --rate {rate}")).unwrap_or_default(),

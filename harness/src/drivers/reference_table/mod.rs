@@ -6,7 +6,8 @@
 //! | `judge` | simulates a run, and checks its history in each way that a user can |
 //! | `page` | the excerpt in `docs/reference/workloads.md` |
 //!
-//! `STORMGLASS_TABLE=set` limits the test to the sections whose heading starts like that.
+//! `STORMGLASS_TABLE=set` limits the test to the sections whose heading starts like that. The name of a
+//! behavior limits it to that store.
 
 mod judge;
 mod page;
@@ -132,8 +133,10 @@ fn mismatches(cell: &Cell<'_>, at: usize, all: &[Cell<'_>]) -> Vec<String> {
 fn every_workload_judges_every_reference_store_as_the_table_says() {
     let mut sections = table::read();
     let only = std::env::var("STORMGLASS_TABLE").unwrap_or_default();
-    sections.retain(|section| section.heading.starts_with(&only));
-    let cells = cells(&sections);
+    let only_behavior = Behavior::by_name(&only);
+    sections.retain(|section| only_behavior.is_some() || section.heading.starts_with(&only));
+    let mut cells = cells(&sections);
+    cells.retain(|cell| only_behavior.is_none_or(|behavior| cell.behavior == behavior));
     let own = cells.iter().filter(|cell| !cell.shares_run());
     let mut runs: Vec<_> = own.flat_map(|cell| (0..cell.setups().len()).map(move |at| (cell, at))).collect();
     // `ci/test` has time for every second setup of a cell.

@@ -22,7 +22,11 @@ const SETTINGS: &[Setting] = &[
         Behavior::NAMES,
         "how the store is broken or awkward, such as forgets-writes or lagging-replica (default: correct)",
     ),
-    Setting::choice("odd-node", ODD_NODES, "node that lags, is empty or is stale: n1, n2 (default) or n3"),
+    Setting::choice(
+        "odd-node",
+        ODD_NODES,
+        "node that lags, or is empty, stale or deposed: n1, n2 (default) or n3",
+    ),
     Setting::choice("workload", WORKLOAD_NAMES, "workload that the store serves (default: that of the run)"),
 ];
 

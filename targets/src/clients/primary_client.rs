@@ -1,7 +1,5 @@
-//! Implements `reads = "primary"` with the `[primary]` probe, for protocols that cannot report a node's
-//! role.
+//! Follows the primary with a separate probe, for protocols that cannot report a node's role.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use workloads::internal::{Outcome, Perform};
 use workloads::{Client, Op};
 
-use super::probes::Primary;
-use super::template::{Scope, Templates};
-use crate::client_program::Programs;
+use super::succession::{Claims, Steered, stays_home};
 
 /// How long a node's claim to be primary is trusted before an operation.
 const CLAIM_LIFETIME: Duration = Duration::from_millis(100);
@@ -21,51 +17,58 @@ const CLAIM_LIFETIME: Duration = Duration::from_millis(100);
 const SEARCH_PAUSE: Duration = Duration::from_millis(50);
 
 /// A node that may be the primary.
-pub(super) struct Candidate {
-    pub(super) name: Name,
-    /// The variables for the templates in `[primary]`.
-    pub(super) scope: Scope,
+pub(crate) struct Candidate {
+    pub(crate) name: Name,
     /// The node's client, which connects or starts its program on first use.
-    pub(super) client: Box<dyn Client>,
+    pub(crate) client: Box<dyn Client>,
 }
 
-/// The `[primary]` probe with the context for running it.
-pub(super) struct RoleProbe {
-    pub(super) primary: Arc<Primary>,
-    pub(super) templates: Arc<Templates>,
-    pub(super) dir: PathBuf,
+/// Where a client sends its changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Writes {
+    #[default]
+    Primary,
+    /// Followers pass them on to the primary.
+    Home,
+}
+
+/// How a client finds the primary, and which operations need it.
+pub(crate) struct Routing {
+    pub(crate) claims: Arc<dyn Claims>,
+    pub(crate) is_read: Box<dyn Fn(&Op) -> bool + Send>,
+    pub(crate) writes: Writes,
 }
 
 /// Sends operations to a node that claims to be primary. It stays with that node for as long as the
 /// claim lasts, so that a deposed primary which keeps answering is still observed.
-pub(super) struct PrimaryClient {
+pub(crate) struct PrimaryClient {
     nodes: Vec<Candidate>,
-    probe: RoleProbe,
+    routing: Routing,
     home: usize,
     at: usize,
+    /// The node of the last operation.
+    used: usize,
     /// When `nodes[at]` last claimed to be primary.
     claimed: Option<Instant>,
     search_limit: Duration,
-    programs: Arc<Programs>,
 }
 
 impl PrimaryClient {
-    pub(super) fn new(nodes: Vec<Candidate>, home: usize, probe: RoleProbe, op_timeout: Duration) -> Self {
+    pub(crate) fn new(nodes: Vec<Candidate>, home: usize, routing: Routing, op_timeout: Duration) -> Self {
         PrimaryClient {
             nodes,
-            probe,
+            routing,
             home,
             at: home,
+            used: home,
             claimed: None,
             search_limit: op_timeout / 2,
-            programs: Programs::current(),
         }
     }
 
     async fn confirm(&mut self) -> bool {
-        let RoleProbe { primary, templates, dir } = &self.probe;
-        let scope = self.nodes[self.at].scope.clone();
-        self.claimed = (primary.ask(templates, &scope, dir).await == Ok(true)).then(Instant::now);
+        self.used = self.at;
+        self.claimed = self.routing.claims.is_primary(self.at).await.then(Instant::now);
         self.claimed.is_some()
     }
 
@@ -87,34 +90,60 @@ impl PrimaryClient {
         sleep(SEARCH_PAUSE).await;
         false
     }
+
+    async fn perform_at(&mut self, node: usize, op: &Op) -> Outcome {
+        self.used = node;
+        self.nodes[node].client.invoke_with_cause(op).await
+    }
 }
 
 #[async_trait]
 impl Perform for PrimaryClient {
     async fn perform(&mut self, op: &Op) -> Outcome {
-        // `final-read` and `leader` compare nodes, and a lock belongs to the program that acquired it.
-        let stays_home = matches!(op.f.as_str(), "final-read" | "leader" | "acquire" | "renew" | "release")
-            || op.value.get("token").is_some();
-        if stays_home {
-            (self.at, self.claimed) = (self.home, None);
-        } else if !self.find().await {
+        if stays_home(op) {
+            self.go_to(self.home);
+            return self.perform_at(self.home, op).await;
+        }
+        let is_read = self.is_read(op);
+        if !is_read && self.routing.writes == Writes::Home {
+            return self.perform_at(self.home, op).await;
+        }
+        if !self.find().await {
             return Outcome::fail("no node claims to be primary");
         }
-        let outcome = self.nodes[self.at].client.invoke_with_cause(op).await;
-        let has_read =
-            matches!(outcome, Outcome::Ok(_)) && !stays_home && self.programs.rules.is_read_only(op);
-        if has_read && !self.confirm().await {
+        let outcome = self.perform_at(self.at, op).await;
+        if is_read && matches!(outcome, Outcome::Ok(_)) && !self.confirm().await {
             return Outcome::fail("the node was no longer primary after the read");
         }
         outcome
     }
 
     fn wrapped(&self) -> Option<&dyn Client> {
-        Some(&*self.nodes[self.at].client)
+        Some(&*self.nodes[self.used].client)
     }
 
     fn node(&self) -> Option<&Name> {
-        let node = &self.nodes[self.at];
+        let node = &self.nodes[self.used];
         node.client.last_node().or(Some(&node.name))
+    }
+}
+
+impl Steered for PrimaryClient {
+    fn position(&self) -> usize {
+        self.at
+    }
+
+    fn go_to(&mut self, node: usize) {
+        self.claimed.take_if(|_| node != self.at);
+        self.at = node;
+        self.used = node;
+    }
+
+    fn is_read(&self, op: &Op) -> bool {
+        (self.routing.is_read)(op)
+    }
+
+    fn claims(&self) -> Arc<dyn Claims> {
+        Arc::clone(&self.routing.claims)
     }
 }
