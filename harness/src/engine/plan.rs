@@ -5,6 +5,7 @@ mod backend;
 mod backoff;
 mod client;
 mod concurrency;
+pub(crate) mod connections;
 pub(crate) mod consent;
 pub(crate) mod driven;
 pub(crate) mod endpoints;
@@ -152,6 +153,8 @@ pub(crate) struct Plan {
     pub(crate) takes_turns: bool,
     /// Whether the run may push existing servers over their limits.
     pub(crate) may_overfill: bool,
+    /// The connections that the run opens to one server.
+    pub(crate) connections: connections::Demand,
     /// The number of clients that are partitioned along with their home nodes.
     pub(crate) partitioned_clients: u32,
     sequences: faults::Sequences,
@@ -230,8 +233,9 @@ impl Plan {
         let (mut options, referred) = target_options(target.as_ref(), args, options, node_count, seed)?;
         let connect_timeout = endpoints::connect_timeout(args)?;
         let mut contact = Contact::default();
+        let mut counts = connections::Counts::new();
         if servers == Servers::Contact && !args.endpoint.is_empty() {
-            contact = endpoints::contact(target.as_ref(), &options, connect_timeout)?;
+            (contact, counts) = endpoints::contact(target.as_ref(), &options, connect_timeout)?;
             options.nodes = contact.addresses.len();
         }
         let node_count = options.nodes;
@@ -243,7 +247,10 @@ impl Plan {
         let limits =
             limits::stated(&args.limits, [&limits_of_options, &limits_of_target], target.as_ref(), serving)?;
         limits::check_timeout(&limits, args.op_timeout)?;
-        let first_clients = concurrency::stated(args.concurrency, serving_nodes)?;
+        let stated_clients = concurrency::stated(args.concurrency, serving_nodes)?;
+        let demand = connections::Demand::of(workload.workload(), &limits);
+        let first_clients =
+            connections::fitted(args, stated_clients, demand, &counts, &mut contact.warnings)?;
         if !args.rate.is_finite() || args.rate < 0.0 {
             return bad(format!("--rate {}: expected operations per second, or 0 for no limit", args.rate));
         }
@@ -381,6 +388,7 @@ impl Plan {
             faults_arg: args.faults.clone(),
             fault_timing: fault_plan.timing,
             may_overfill: args.containers.allow.contains(&Allowance::Overfill),
+            connections: demand,
             takes_turns: capabilities.is_shared()
                 && capabilities.is_attached()
                 && args.max_faults.is_none_or(|most| most == 1),

@@ -60,6 +60,9 @@ pub(crate) fn warnings(log: &NemesisLog) -> Vec<String> {
             RoomEvent::Stopped { server, .. } => {
                 warnings.push(format!("the run ended early, to leave room on {server}"));
             }
+            RoomEvent::Crowded { server, .. } => {
+                warnings.push(format!("the run ended early, to leave connections free on {server}"));
+            }
             RoomEvent::Evicted { server, keys, is_cache: true } => {
                 let sum = evicted.entry(server).or_default();
                 *sum = sum.saturating_add(keys);

@@ -1,4 +1,4 @@
-//! The free memory or storage of servers that have other users, and what a run did to it.
+//! The free memory, storage or connections of servers that have other users, and what a run did to it.
 
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,8 @@ pub enum RoomEvent {
     Slowed { server: String },
     /// The load or the whole run ended early. `missing_operations` is what it lacked of `--min-operations`.
     Stopped { server: String, free: u64, missing_operations: u64 },
+    /// The same as `Stopped`, for a server with only `free` connections left.
+    Crowded { server: String, free: u64, missing_operations: u64 },
     /// Redis evicted keys since the last such event. A cache also does so in normal use.
     Evicted { server: String, keys: u64, is_cache: bool },
     /// etcd has a NOSPACE alarm.

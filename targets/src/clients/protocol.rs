@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use checkers::{Name, Value};
 use workloads::Op;
 
+use super::census::Census;
 use super::error::ClientError;
 use super::lock_service::LockService;
 use super::standing::{Part, Rebuff, Standing};
@@ -56,6 +57,14 @@ pub trait Protocol: Send + Sync {
     /// Returns the settings that the server shows to this login. Some of them can be secrets.
     async fn settings(&self, _address: &str) -> Option<BTreeMap<String, String>> {
         None
+    }
+
+    /// Opens a connection that counts those of the server. Returns `None` if the client knows no limit on them.
+    ///
+    /// # Errors
+    /// Fails like [`connect`](Protocol::connect).
+    async fn census(&self, _address: &str) -> Result<Option<Box<dyn Census>>, ClientError> {
+        Ok(None)
     }
 
     /// Returns [`ServerInfo::process`] if that takes a further request, which only existing servers get.

@@ -5,6 +5,7 @@
 //! live, because an expired key would look like a lost write. Instead, a [`Record`] lists each key before
 //! its first write: always in a local journal, and on the servers whenever they accept it.
 
+pub(crate) mod connections;
 pub(crate) mod gauge;
 mod keyspace;
 mod named;
@@ -316,6 +317,10 @@ impl Footprint {
     /// Declares that a refused run has written no key, so that the servers get no request to remove any.
     #[doc(hidden)]
     pub fn withdraw(&self) {
+        // Tables and queues exist before a run can be refused.
+        if self.is_prepared() {
+            return;
+        }
         let mut state = self.state();
         state.record.removed = state.stored.is_none();
         let _ = state.save();

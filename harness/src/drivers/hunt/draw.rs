@@ -442,7 +442,9 @@ impl Drawer<'_> {
             args.fault_interval = time(interval.min(seconds / 2.0));
         }
         // A client program is a process, and a slow system only times out under many clients.
-        let most = if plan.has_client_program() { 12.0 } else { 64.0_f64 }.min(capacity / 10.0).max(2.0);
+        // Servers with other users may have few connections to spare.
+        let needs_few = plan.has_client_program() || plan.backend.kind().capabilities().is_shared();
+        let most = if needs_few { 12.0 } else { 64.0_f64 }.min(capacity / 10.0).max(2.0);
         let clients = match random.random_range(0..20) {
             _ if is_classic => most.min(10.0),
             0 => log_uniform(random, 1.0, 3.0),

@@ -59,11 +59,14 @@ pub(crate) fn arguments(args: &RunArgs) -> Vec<String> {
 fn differs_from_its_absence(id: &str, args: &RunArgs) -> bool {
     let matters = match id {
         "concurrency" => args.given.concurrency && !args.has_schedule(),
-        "time_limit" => args.given.time_limit && (args.has_default_faults() || args.schedule.is_some()),
+        "time_limit" => {
+            let may_have_round = args.has_default_faults() || args.schedule.is_some();
+            args.given.time_limit && may_have_round && args.endpoint.is_empty()
+        }
         _ => false,
     };
     let is_simulated = args.backend == Some(BackendKind::Simulated);
-    matters && !is_simulated && args.endpoint.is_empty()
+    matters && !is_simulated
 }
 
 fn definition_of(id: &str) -> &'static Arg {

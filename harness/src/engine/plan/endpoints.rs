@@ -10,6 +10,7 @@ use targets::clients::connect_limit;
 use targets::endpoints::Endpoints;
 use targets::target::Contact;
 
+use super::connections::{self, Counts};
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
 
@@ -53,22 +54,24 @@ pub(super) fn connect_timeout(args: &RunArgs) -> Result<Duration, PlanError> {
     }
 }
 
-/// Contacts the servers. Those beyond the maximum number of nodes are used, but are no client's home.
+/// Contacts the servers, and counts their connections. Those beyond the maximum number of nodes are used, but are no client's home.
 pub(super) fn contact(
     target: &dyn Adapter,
     options: &TargetOptions,
     connect_timeout: Duration,
-) -> Result<Contact, PlanError> {
+) -> Result<(Contact, Counts), PlanError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime =
         runtime.map_err(|error| PlanError::Bad(format!("cannot contact the endpoints: {error}")))?;
     let contact =
         runtime.block_on(connect_limit::scope(connect_timeout, target.existing_servers().connect(options)));
+    let footprint = contact.is_ok().then(|| target.existing_servers().footprint(options)).flatten();
+    let counts = footprint.map(|it| runtime.block_on(connections::count(&it))).unwrap_or_default();
     // A name lookup that timed out may still be blocking a thread.
     runtime.shutdown_timeout(Duration::from_millis(100));
     let contact =
         contact.map_err(|error| PlanError::Bad(results::text::visible(&error.reason).to_string()))?;
     let mut contact = contact.unwrap_or_default();
     contact.addresses.truncate(MAX_NODES);
-    Ok(contact)
+    Ok((contact, counts))
 }

@@ -4,6 +4,7 @@ mod budget;
 mod fitted;
 mod headroom;
 pub(crate) mod journal;
+mod occupancy;
 mod reattach;
 
 use std::sync::Arc;

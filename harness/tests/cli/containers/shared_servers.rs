@@ -130,3 +130,32 @@ fn zookeeper_keeps_only_its_own_znodes() {
         &flags,
     );
 }
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_database_with_few_free_connections_is_refused_and_keeps_no_table() {
+    let postgres = "{ image: 'postgres:15', environment: [POSTGRES_PASSWORD=example], \
+                    command: [postgres, -c, max_connections=30] }";
+    let mariadb = "{ image: 'mariadb:10', environment: [MARIADB_ROOT_PASSWORD=example, MARIADB_DATABASE=shop], \
+                   command: [mariadbd, --max-connections=30] }";
+    for (target, images, service, listing) in [
+        (
+            "postgres",
+            "postgres=postgres:15",
+            postgres,
+            "psql -h 127.0.0.1 -U postgres -Atc 'TABLE pg_tables'",
+        ),
+        ("mysql", "mariadb=mariadb:10", mariadb, "mariadb -h 127.0.0.1 -pexample shop -e 'SHOW TABLES'"),
+    ] {
+        let Some(engine) = with_project(images, "") else { return };
+        engine.up("own", &format!("services: {{ db: {service} }}"));
+        let tables = || engine.try_docker(&format!("exec own-db-1 {listing}"));
+        wait_until(4 * LIMIT, tables).expect("the server starts");
+        let run = |clients| {
+            engine.execute(&format!("run {target} --containers project=own --yes {SHORT} -c {clients}"))
+        };
+        super::assert_has(&run(20).with_code(254).stderr, "(max_connections)");
+        assert!(!tables().unwrap().contains("stormglass_"));
+        run(2).with_code(0);
+    }
+}

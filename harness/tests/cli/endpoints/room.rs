@@ -1,4 +1,7 @@
-//! A run stays within the memory or storage of a shared server.
+//! A run stays within the memory, storage and connections of a shared server.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 use serde_json::{Value as Json, json};
 
@@ -106,6 +109,60 @@ fn a_stop_for_room_is_unknown_unless_data_was_lost() {
         check(&dir).with_code(code);
         assert_eq!(keys(&redis), "theirs");
     }
+}
+
+/// Opens the connections of another application.
+fn occupy(redis: &Redis, count: usize) -> Vec<TcpStream> {
+    (0..count).map(|_| TcpStream::connect(redis.address()).unwrap()).collect()
+}
+
+#[test]
+fn a_server_with_few_free_connections_is_refused_before_any_write_and_needs_consent() {
+    let Some(redis) = Redis::start(&["--maxclients", "30"]) else { return };
+    let dir = TestDir::new();
+    assert_says(&run(&dir, &redis, "-c 20").with_code(254).stderr, "use --concurrency");
+    let _pool = occupy(&redis, 14);
+    // Redis 7 shows its limit without CONFIG.
+    redis.request("acl setuser default -config");
+    let refusal = run(&dir, &redis, "").with_code(254).stderr;
+    assert_says(&refusal, "of 30 connections in use (maxclients)");
+    assert_says(&refusal, "raise the limit to");
+    assert_eq!(command_stats(&redis, &["calls"], |name| ["set", "hset"].contains(&name)), 0);
+    run(&dir, &redis, "-w set -t 300ms --min-operations 50 --allow overfill").with_code(0);
+}
+
+#[test]
+fn the_default_clients_fit_the_connections_of_the_tightest_replica() {
+    let Some(servers) = Redis::replicated(SYSTEM, 2, &[]) else { return };
+    servers[2].request("config set maxclients 26");
+    let ended = run(&TestDir::new(), &servers[0], "-w set -t 300ms --min-operations 50 --json").with_code(0);
+    assert_says(&ended.stderr, "clients instead of 6");
+    assert_says(&ended.stderr, &format!("{} has", servers[2].address()));
+    assert!((2..6).contains(&ended.json()["plan"]["concurrency"].as_u64().unwrap()));
+}
+
+#[test]
+fn a_run_gives_its_connections_back_when_the_server_fills() {
+    let Some(redis) = Redis::start(&["--maxclients", "40"]) else { return };
+    let dir = TestDir::new();
+    let mut running = start(&dir, &format!("redis --endpoint {} -w set --rate 200", redis.address()));
+    await_writes(&dir, &mut running);
+    // The application takes every connection that becomes free.
+    let mut pool = Vec::new();
+    running.await_some("the stop", |_| {
+        pool.extend(occupy(&redis, 40).into_iter().filter(is_served));
+        dir.history().iter().any(|event| event["value"]["what"] == "crowded").then_some(())
+    });
+    drop(pool);
+    let ended = running.end_within(LIMIT).with_code(2);
+    assert_says(&ended.stdout, "to leave connections free on");
+    assert_says(&check(&dir).with_code(2).stdout, "free connection");
+    assert_eq!(keys(&redis), "");
+}
+
+fn is_served(mut connection: &TcpStream) -> bool {
+    let mut answer = [0];
+    connection.write_all(b"PING\r\n").is_ok() && connection.read_exact(&mut answer).is_ok() && answer == *b"+"
 }
 
 #[test]

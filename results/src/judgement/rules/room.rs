@@ -13,7 +13,7 @@ use crate::record::room::{DAMAGE, RoomEvent};
 use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
 use crate::record::user_tests::TestEvent;
-use crate::text::words::{duration, size};
+use crate::text::words::{counted, duration, size};
 
 pub(crate) const NAME: &str = "headroom";
 /// The errors of a full Redis and a full etcd. Clients see them also where the harness can read no statistics.
@@ -74,25 +74,31 @@ impl Room {
         }
         room.note_refused_writes(history, log);
         for (time, event) in RoomEvent::all(log) {
-            match event {
-                RoomEvent::Alarm { .. } => room.note(Damage::Alarm),
+            let (cause, missing_operations) = match event {
+                RoomEvent::Alarm { .. } => {
+                    room.note(Damage::Alarm);
+                    continue;
+                }
                 RoomEvent::Evicted { server, keys, is_cache: false } => {
                     room.note(Damage::Evicted { server, keys });
+                    continue;
+                }
+                // The alarm can be that of a member whose room is not known.
+                RoomEvent::Stopped { missing_operations, .. } if room.damage.contains(&Damage::Alarm) => {
+                    ("etcd raised its NOSPACE alarm".to_owned(), missing_operations)
                 }
                 RoomEvent::Stopped { server, free, missing_operations } => {
-                    let load = log.start_of(phase::LOAD).map_or(0, |start| time.saturating_sub(start));
-                    if missing_operations > 0 || !is_enough(load, log, plan) {
-                        // The alarm can be that of a member whose room is not known.
-                        let cause = if room.damage.contains(&Damage::Alarm) {
-                            "etcd raised its NOSPACE alarm".to_owned()
-                        } else {
-                            format!("{server} had only {} of room left", size(free))
-                        };
-                        let reason = format!("the run stopped after {}, because {cause}", duration(load));
-                        room.early_stop.get_or_insert(reason);
-                    }
+                    (format!("{server} had only {} of room left", size(free)), missing_operations)
                 }
-                _ => {}
+                RoomEvent::Crowded { server, free, missing_operations } => {
+                    (format!("{server} had {} left", counted(free, "free connection")), missing_operations)
+                }
+                _ => continue,
+            };
+            let load = log.start_of(phase::LOAD).map_or(0, |start| time.saturating_sub(start));
+            if missing_operations > 0 || !is_enough(load, log, plan) {
+                room.early_stop
+                    .get_or_insert(format!("the run stopped after {}, because {cause}", duration(load)));
             }
         }
         room

@@ -1,5 +1,6 @@
 //! A client for MongoDB: a single server, a replica set, or the routers of a sharded cluster.
 
+mod census;
 mod definite;
 mod login;
 pub(super) mod product;
@@ -12,6 +13,7 @@ use async_trait::async_trait;
 use bson::{Bson, Document, doc};
 use workloads::{Capability, Op};
 
+use super::census::Census;
 use super::driver::{Driver, RUN_NAME, Security, Settings, one_of};
 use super::error::ClientError;
 use super::interactive::{self, Interactive, Session};
@@ -267,6 +269,10 @@ impl Protocol for MongoDb {
         let build = admin(&mut socket, "buildInfo").await.ok()?;
         let server = ServerInfo::new("MongoDB").with_version(build.get_str("version").ok()?);
         Some(ServerInfo { role: role(&mut socket).await.ok().map(str::to_owned), ..server })
+    }
+
+    async fn census(&self, address: &str) -> Result<Option<Box<dyn Census>>, ClientError> {
+        Ok(Some(Box::new(census::ServerStatus(self.dial(address).await?))))
     }
 
     fn replica_reads(&self) -> Option<Arc<dyn Protocol>> {

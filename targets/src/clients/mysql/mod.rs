@@ -1,5 +1,6 @@
 //! A client for MySQL, MariaDB and Galera.
 
+mod census;
 mod definite;
 mod describe;
 pub(super) mod product;
@@ -13,6 +14,7 @@ use mysql_async::{Conn, Error, OptsBuilder, Params, Row};
 use workloads::{Capability, Op};
 
 use super::address::host_and_port;
+use super::census::Census;
 use super::driver::{ANY_OR_PRIMARY, Driver, Settings, USUAL_NAME};
 use super::error::ClientError;
 use super::interactive::{self, Interactive};
@@ -302,6 +304,10 @@ impl Protocol for MySql {
         let version = text(connection.query_first("SELECT version()").await.ok()??, 0)?;
         let server = describe::server(&version);
         Some(ServerInfo { role: galera_state(&mut connection).await.ok()?, ..server })
+    }
+
+    async fn census(&self, address: &str) -> Result<Option<Box<dyn Census>>, ClientError> {
+        Ok(Some(Box::new(self.dial(address).await?)))
     }
 
     async fn settings(&self, address: &str) -> Option<BTreeMap<String, String>> {

@@ -1,5 +1,6 @@
 //! A client for PostgreSQL and compatible servers.
 
+mod census;
 mod connector;
 pub(crate) mod definite;
 mod describe;
@@ -18,6 +19,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use workloads::{Capability, Op};
 
+use super::census::Census;
 use super::driver::{ANY_OR_PRIMARY, Driver, POOLED};
 use super::error::ClientError;
 use super::interactive::{self, Interactive};
@@ -174,6 +176,14 @@ impl Protocol for Configured {
 
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         self.postgres.status(address).await
+    }
+
+    async fn census(&self, address: &str) -> Result<Option<Box<dyn Census>>, ClientError> {
+        // The connections to a pooler are not those of the server.
+        if self.is_pooled {
+            return Ok(None);
+        }
+        Ok(Some(Box::new(self.postgres.dial(address).await?)))
     }
 
     async fn settings(&self, address: &str) -> Option<BTreeMap<String, String>> {

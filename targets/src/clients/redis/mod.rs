@@ -2,6 +2,7 @@
 
 mod acknowledgements;
 mod actions;
+mod census;
 mod cleanup;
 mod connection;
 mod consumer;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use workloads::{Action, Capability, Op};
 
+use super::census::Census;
 use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::error::ClientError;
 use super::protocol::{Connection, Protocol};
@@ -184,6 +186,10 @@ impl Protocol for RedisProtocol {
             Ok(status) => server.with_role(if status.primary { "primary" } else { "replica" }),
             Err(_) => server,
         })
+    }
+
+    async fn census(&self, address: &str) -> Result<Option<Box<dyn Census>>, ClientError> {
+        Ok(Some(Box::new(self.dialer.dial(address).await?)))
     }
 
     async fn settings(&self, address: &str) -> Option<BTreeMap<String, String>> {

@@ -11,9 +11,8 @@ use targets::clients::backoff::is_refusal;
 use workloads::Capability;
 
 use crate::engine::plan::Plan;
+use crate::engine::plan::connections::MAX_LEFT_BEHIND;
 
-/// Bounds the connections beyond `--concurrency`.
-const MAX_LEFT_BEHIND: u32 = 8;
 const MIN_PACE: Duration = Duration::from_millis(100);
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 /// The generators of these workloads need every answer.

@@ -6,9 +6,9 @@ use checkers::{Event, EventType};
 use workloads::Capability;
 
 use crate::engine::plan::Plan;
+use crate::engine::plan::connections::RENEWING_CLIENTS;
 
-/// With these, servers with up to two fronts get at most four further connections a second, each to a few of them.
-const MAX_CLIENTS: u32 = 2;
+/// With this, servers with up to two fronts get at most four further connections a second, each to a few of them.
 const LIFETIME_NS: u64 = 500_000_000;
 /// The first operation on a connection has no latency to judge, so others must follow it.
 const MIN_OPERATIONS: u32 = 3;
@@ -37,7 +37,7 @@ impl Renewal {
         if plan.endpoints.is_empty() || plan.has_client_program() || needs_session {
             return Renewal::default();
         }
-        let usual = (plan.concurrency / 2).clamp(1, MAX_CLIENTS) as usize;
+        let usual = (plan.concurrency / 2).clamp(1, RENEWING_CLIENTS) as usize;
         // Each front needs one, if that leaves a client that keeps its connection.
         let fronts = Some(plan.fronts.len()).filter(|count| *count < plan.concurrency as usize);
         Renewal(vec![Connection::default(); usual.max(fronts.unwrap_or(0))])

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::Event;
-use results::internal::RoomEvent;
 use workloads::{Context, Generator, Next, Thread};
 
 use super::SharedServers;
@@ -81,8 +80,7 @@ impl<G: Generator> Generator for Fitted<G> {
             Some(Allowed::Pace(pace)) => pace.min(SLOWEST).as_nanos() as u64,
             Some(Allowed::NoLoad) if !self.lack.has_lasted(ctx.time) => SLOWEST.as_nanos() as u64,
             Some(Allowed::NoLoad | Allowed::Nothing) => {
-                let missing_operations = self.missing_operations;
-                headroom.record(|server, free| RoomEvent::Stopped { server, free, missing_operations });
+                headroom.record_stop(self.missing_operations);
                 self.is_over = true;
                 return Next::Done;
             }
@@ -99,7 +97,7 @@ impl<G: Generator> Generator for Fitted<G> {
             let was_notable = self.delay >= NOTABLE_DELAY;
             self.delay += self.next_at.saturating_sub(ctx.time);
             if !was_notable && self.delay >= NOTABLE_DELAY {
-                headroom.record(|server, _| RoomEvent::Slowed { server });
+                headroom.record_slowing();
             }
         }
         next

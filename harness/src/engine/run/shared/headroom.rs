@@ -18,6 +18,7 @@ use tokio::time::sleep;
 use workloads::Capability;
 
 use super::budget::{AMPLE, Advance, Allowed, Budget, Sent};
+use super::occupancy::Occupancy;
 use crate::engine::plan::Plan;
 use crate::faults::Fault;
 use crate::faults::runner::record_event;
@@ -44,6 +45,7 @@ pub(super) struct Headroom {
     /// The policies `volatile-*` evict only such keys.
     has_expiring_keys: bool,
     state: Mutex<State>,
+    occupancy: Option<Arc<Occupancy>>,
     /// Raised when a server has no room for any further phase.
     exhausted: Interrupt,
 }
@@ -119,6 +121,7 @@ impl Headroom {
         let is_attached = plan.backend.kind().capabilities().is_attached();
         let reaches_servers = |fault: &Fault| is_attached || matches!(fault, Fault::Drill(_));
         Headroom {
+            occupancy: Occupancy::of(plan, &footprint).map(Arc::new),
             footprint,
             recorder,
             clients: plan.concurrency,
@@ -154,12 +157,16 @@ impl Headroom {
 
     /// Measures every server before the first write. Returns a warning, or the reason for a refusal.
     pub(super) async fn admit(&self) -> Result<Option<String>, String> {
+        let uncounted = match &self.occupancy {
+            Some(occupancy) => occupancy.admit().await.map_err(|shortage| shortage.to_string())?,
+            None => None,
+        };
         let gauges = self.gauges();
         let looks = join_all(gauges.values().map(|gauge| self.first_look(gauge))).await;
         let has_reading = looks.iter().any(Result::is_ok);
         let has_cache = looks.iter().flatten().any(|server| server.is_cache);
         let mut unreadable =
-            gauges.is_empty().then(|| "the servers (only Redis and etcd show it)".to_owned());
+            gauges.is_empty().then(|| "the servers' storage (only Redis and etcd show it)".to_owned());
         for (address, look) in gauges.into_keys().zip(looks) {
             let why = match look {
                 Ok(server) if !self.counts(&server.first, has_cache) => continue,
@@ -184,9 +191,10 @@ impl Headroom {
         if self.footprint.has_hidden_members() {
             unreadable.get_or_insert("the other members (a proxy or discover=false hides them)".to_owned());
         }
-        Ok(unreadable.map(|what| {
+        let unreadable = unreadable.map(|what| {
             format!("cannot read the headroom of {what}, so the run cannot stop before a server is full or evicts keys")
-        }))
+        });
+        Ok(unreadable.or(uncounted))
     }
 
     /// Any failover makes a replica's limit apply to the run's data. The replicas of a cache are always full, and one
@@ -268,6 +276,9 @@ impl Headroom {
     /// Reads each server in a task of its own, so that a silent one delays no other.
     pub(super) async fn watch(self: Arc<Self>) {
         let mut tasks = JoinSet::new();
+        if let Some(occupancy) = &self.occupancy {
+            tasks.spawn(Arc::clone(occupancy).watch(self.exhausted.clone()));
+        }
         let mut watched = BTreeMap::new();
         loop {
             for (address, gauge) in self.gauges() {
@@ -409,11 +420,31 @@ impl Headroom {
 
     /// Returns what the tightest server allows.
     pub(super) fn allowed(&self) -> Option<Allowed> {
+        self.allowed_by_size().max(self.occupancy.as_ref().and_then(|occupancy| occupancy.allowed()))
+    }
+
+    fn allowed_by_size(&self) -> Option<Allowed> {
         self.state().servers.values().map(|server| server.allowed).max()
     }
 
+    /// Records that the load or the run ends, for lack of bytes or of connections.
+    pub(super) fn record_stop(&self, missing_operations: u64) {
+        let occupancy = self.occupancy.as_ref().filter(|it| it.allowed() > self.allowed_by_size());
+        match occupancy.and_then(|it| it.stop(missing_operations)) {
+            Some(event) => record_event(&self.recorder, &event),
+            None => self.record(|server, free| RoomEvent::Stopped { server, free, missing_operations }),
+        }
+    }
+
+    /// Records that the load was held back, unless that was only while the run waited for free connections.
+    pub(super) fn record_slowing(&self) {
+        if self.allowed_by_size() == self.allowed() {
+            self.record(|server, _| RoomEvent::Slowed { server });
+        }
+    }
+
     /// Records an event about the tightest server, from its address and its free bytes.
-    pub(super) fn record(&self, event: impl FnOnce(String, u64) -> RoomEvent) {
+    fn record(&self, event: impl FnOnce(String, u64) -> RoomEvent) {
         if let Some((address, server)) = self.state().servers.iter().max_by_key(|(_, server)| server.allowed)
         {
             record_event(&self.recorder, &event(address.clone(), server.free()));
@@ -423,6 +454,6 @@ impl Headroom {
     /// Waits until the whole run must end, and records that.
     pub(super) async fn exhausted(&self) {
         self.exhausted.raised().await;
-        self.record(|server, free| RoomEvent::Stopped { server, free, missing_operations: 0 });
+        self.record_stop(0);
     }
 }

@@ -39,7 +39,7 @@ pub enum Allowance {
     EngineSocket,
     /// Skew the clocks of running containers or pods; keys that expire do not return
     Clock,
-    /// Let a run fill a running Redis or etcd beyond its maxmemory or quota
+    /// Let a run fill a running Redis or etcd beyond its maxmemory or quota, and take a server's last connections
     Overfill,
 }
 
@@ -72,7 +72,7 @@ impl Allowance {
             Allowance::EngineSocket => {
                 "the copy can then change or remove any of your containers and volumes"
             }
-            Allowance::Overfill => "other applications can then lose keys, or be unable to write",
+            Allowance::Overfill => "other applications can then lose keys, or be unable to write or connect",
             Allowance::Clock => {
                 "the keys and leases of other applications can then expire, and they do not return"
             }
