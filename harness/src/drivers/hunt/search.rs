@@ -356,9 +356,12 @@ impl Searcher<'_, '_> {
         }
     }
 
-    /// Notes what a run has excused and what its scenarios have tested, also if it was cut off.
+    /// Notes what a run has excused, and what its scenarios and claims have tested, also if it was cut off.
     fn note_remarks(&mut self, drawn: &Drawn, sample: &Sample) {
-        let Hunter { hunt, dir, .. } = &mut *self.hunter;
+        let Hunter { hunt, dir, menu, .. } = &mut *self.hunter;
+        if menu.plan().target.about().is_stepped && sample.tested.counts_for(TestedFor::Search) {
+            hunt.calls_agree = hunt.calls_agree.max(Some(sample.trace.has_facts));
+        }
         if let Some(coverage) = &sample.scenarios {
             hunt.scenarios.get_or_insert_default().add(coverage);
         }

@@ -20,6 +20,8 @@ class Cells(Server):
     def store(self, request: Request, key: str, value: Any) -> None:
         self.cells[key] = value
         self.io.put(key, value)
+        if "agrees" in self.behaviors:
+            self.io.agree("format", 0, 1)
         self.io.ok(request.id)
 
     def request(self, request: Request) -> None:

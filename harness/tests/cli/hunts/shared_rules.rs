@@ -82,6 +82,15 @@ fn no_other_command_passes_a_build_in_which_an_operation_never_works() {
 }
 
 #[test]
+fn a_hunt_suggests_agree_to_a_program_that_never_calls_it() {
+    for (behavior, is_suggested) in [("correct", true), ("agrees", false)] {
+        let dir = project(behavior);
+        let said = execute(dir.path(), &format!("hunt {SET} {HUNT} --runs 7")).with_code(0).stdout;
+        assert_eq!(words(&said).contains("never called `agree`"), is_suggested, "{said}");
+    }
+}
+
+#[test]
 fn the_target_beside_a_suite_comes_before_the_one_in_the_working_directory() {
     let dir = project("correct");
     write_project(&dir.path().join("cache"), "cache", "forgets");

@@ -64,6 +64,7 @@ impl Hunt {
         for (message, is_reached) in other.assertions {
             *self.assertions.entry(message).or_default() |= is_reached;
         }
+        self.calls_agree = self.calls_agree.max(other.calls_agree);
         add_points(&mut self.points, other.points);
         add_points(&mut self.call_points, other.call_points);
         self.longest_outage_seconds = self.longest_outage_seconds.max(other.longest_outage_seconds);

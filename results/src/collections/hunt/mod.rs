@@ -28,10 +28,15 @@ pub use finding::Finding;
 pub const HUNT: &str = "hunt.json";
 /// Fewer runs or faults than this say nothing about a system.
 const MIN_TESTED: u64 = 5;
+/// A long run with many trials tests as much as several short ones. This many faults replace those runs.
+const FAULTS_FOR_RUNS: u64 = MIN_TESTED * MIN_TESTED;
 /// In one run, a fault may be skipped by chance.
 const MIN_SKIPPED_RUNS: u64 = 2;
 /// The runs that are named as late.
 const MAX_LATE_RUNS: usize = 5;
+const CALL_AGREE: &str = "The program never called `agree`, so the hunt could not compare its nodes. Call it for each \
+                          decision that they must share, such as a committed entry, to find mistakes that clients \
+                          rarely see";
 
 /// The contents of `hunt.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -110,6 +115,9 @@ pub struct Hunt {
     pub cells: BTreeMap<String, BTreeMap<String, Cell>>,
     /// Whether each assertion that the system should reach was reached, by message.
     pub assertions: BTreeMap<String, bool>,
+    /// Whether a simulated program has called `agree`. `None` for other targets, and before the first tested run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub calls_agree: Option<bool>,
     /// The moments among the servers' file operations, each as a trigger.
     pub points: BTreeMap<String, Point>,
     /// The same among the network calls of the user's code.
@@ -317,7 +325,8 @@ impl Hunt {
             let files = folder.as_ref().map(|folder| format!(" (kept in {folder})"));
             format!("In a run{}, {text}", files.unwrap_or_default())
         });
-        self.lateness().into_iter().chain(warning).collect()
+        let advice = (self.calls_agree == Some(false)).then(|| CALL_AGREE.to_owned());
+        self.lateness().into_iter().chain(warning).chain(advice).collect()
     }
 
     fn lateness(&self) -> Option<String> {
@@ -426,9 +435,15 @@ impl Hunt {
             .filter(|untried| *untried < scenarios.pairs.len() || scenarios.trials == 0)
     }
 
-    /// One run of scenarios goes through all their pairs or points.
     fn min_tested(&self) -> u64 {
-        if self.scenarios.is_some() && self.workloads.len() == 1 { 1 } else { MIN_TESTED.max(self.cut_off) }
+        // One run of scenarios goes through all their pairs or points.
+        if self.scenarios.is_some() && self.workloads.len() == 1 {
+            return 1;
+        }
+        // The cells have only the tested runs.
+        let has_enough_faults = self.total(Self::ANY).faults >= FAULTS_FOR_RUNS;
+        let runs = if has_enough_faults { 1 } else { MIN_TESTED };
+        runs.max(self.cut_off)
     }
 
     fn idle_operation(&self) -> Option<(&String, String)> {

@@ -62,6 +62,35 @@ fn passes_only_after_enough_tests_and_fails_junit_otherwise() {
 }
 
 #[test]
+fn enough_faults_replace_the_five_runs_and_no_other_condition() {
+    let with_faults = |faults| Hunt { cells: tested(faults).cells, ..tested(2) };
+    let enough = || with_faults(FAULTS_FOR_RUNS);
+    let overdue = CutOffRun { exceeds_recovery_limit: true, ..CutOffRun::default() };
+    for (mut hunt, code) in [
+        (enough(), 0),
+        (with_faults(FAULTS_FOR_RUNS - 1), 2),
+        (Hunt { cut_off: 3, ..enough() }, 2),
+        (Hunt { runs: 5, ..enough() }, 2),
+        (Hunt { finished: false, ..enough() }, 2),
+        (Hunt { cut_off_runs: vec![overdue], ..enough() }, 2),
+    ] {
+        hunt.conclude();
+        assert_eq!(hunt.exit_code, code, "{hunt:?}");
+    }
+}
+
+#[test]
+fn agree_is_suggested_only_if_no_shard_has_seen_it() {
+    for (shards, is_suggested) in
+        [([None, None], false), ([Some(false), None], true), ([Some(true), Some(false)], false)]
+    {
+        let [mut hunt, other] = shards.map(|calls_agree| Hunt { calls_agree, ..tested(9) });
+        hunt.join(other);
+        assert_eq!(hunt.markdown().contains("never called"), is_suggested, "{shards:?}");
+    }
+}
+
+#[test]
 fn an_outage_that_an_earlier_version_has_cleared_for_not_recurring_keeps_a_merge_from_passing() {
     let dir = tempfile::tempdir().unwrap();
     for (fingerprint, code) in

@@ -35,6 +35,9 @@ pub struct Trace {
     /// The first disagreement on each subject, in order of time.
     #[doc(hidden)]
     pub disagreements: Vec<Disagreement>,
+    /// Whether any server has stated a fact.
+    #[doc(hidden)]
+    pub has_facts: bool,
     /// Each change of leadership, or none if there were too many.
     #[doc(hidden)]
     pub leaders: Vec<Leadership>,
@@ -149,7 +152,11 @@ impl Tracer {
         if self.trace.leaders.len() > MAX_LEADER_CHANGES {
             self.trace.leaders.clear();
         }
-        Trace { hash: self.digest.finish(), ..std::mem::take(&mut self.trace) }
+        Trace {
+            hash: self.digest.finish(),
+            has_facts: !self.facts.is_empty(),
+            ..std::mem::take(&mut self.trace)
+        }
     }
 }
 
