@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use super::point::{FilePoint, Operation, Since, glob_of};
+use super::temporary_names::TemporaryNames;
 
-/// Further globs are not counted. They come from random names.
+/// Further globs are not counted, which bounds the memory.
 const MAX_GLOBS: usize = 256;
 const MAX_RECENT: usize = 12;
 /// A restarted server counts as catching up for this long after it is ready.
@@ -50,6 +51,9 @@ pub struct CallCount {
     pub operation: Operation,
     /// The glob of the files.
     pub files: String,
+    /// The path of one of them. Versions before 0.7.0 stored none.
+    #[serde(default)]
+    pub example: String,
     /// The calls from a restart until the server was ready.
     pub starting: u64,
     /// The calls shortly after that.
@@ -70,19 +74,67 @@ enum Phase {
     Serving,
 }
 
+/// The calls of one kind on the files of one glob.
+#[derive(Debug)]
+struct Tally {
+    example: Arc<Place>,
+    by_phase: [u64; 3],
+}
+
+/// By operation.
+type Tallies = [Option<Tally>; Operation::ALL.len()];
+
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     phase: Phase,
     starts: u64,
-    /// By glob, operation and phase.
-    counts: BTreeMap<String, [[u64; 3]; Operation::ALL.len()]>,
+    /// By glob.
+    counts: BTreeMap<String, Tallies>,
+    names: TemporaryNames,
     /// Each with the number of times in a row.
     recent: VecDeque<(Call, u64)>,
 }
 
+fn made(tallies: Tallies) -> impl Iterator<Item = (Operation, Tally)> {
+    Operation::ALL.into_iter().zip(tallies).filter_map(|(operation, calls)| Some((operation, calls?)))
+}
+
 impl Calls {
     pub(super) fn knows(&self, place: &Place) -> bool {
-        self.counts.contains_key(&place.glob)
+        self.counts.contains_key(&place.glob) || self.counts.contains_key(&self.merged_glob(place))
+    }
+
+    fn merged_glob(&self, place: &Place) -> String {
+        self.names.glob(&place.path, &place.glob)
+    }
+
+    /// Adds the calls to those of their file's glob.
+    fn count(&mut self, operation: Operation, calls: Tally) {
+        let place = &calls.example;
+        // Most calls are on files that need no merging.
+        let tallies = match self.counts.get_mut(&place.glob) {
+            Some(tallies) if tallies[operation as usize].is_some() => tallies,
+            _ => {
+                let glob = self.merged_glob(place);
+                if self.counts.len() >= MAX_GLOBS && !self.counts.contains_key(&glob) {
+                    return;
+                }
+                self.counts.entry(glob).or_default()
+            }
+        };
+        match &mut tallies[operation as usize] {
+            Some(known) => known.by_phase.iter_mut().zip(calls.by_phase).for_each(|(sum, more)| *sum += more),
+            empty => *empty = Some(calls),
+        }
+    }
+
+    /// Joins the counts of the names that have turned out to be random.
+    fn regroup(&mut self) {
+        for tallies in std::mem::take(&mut self.counts).into_values() {
+            for (operation, calls) in made(tallies) {
+                self.count(operation, calls);
+            }
+        }
     }
 
     pub(super) fn note(&mut self, call: &Call) {
@@ -94,12 +146,12 @@ impl Calls {
             Phase::ReadySince(_) => 1,
             Phase::Serving => 2,
         };
-        if !self.knows(&call.place) && self.counts.len() < MAX_GLOBS {
-            self.counts.insert(call.place.glob.clone(), Default::default());
+        if !self.knows(&call.place) && self.names.learn(&call.place.path, &call.place.glob) {
+            self.regroup();
         }
-        if let Some(counts) = self.counts.get_mut(&call.place.glob) {
-            counts[call.operation as usize][phase] += 1;
-        }
+        let mut by_phase = [0; 3];
+        by_phase[phase] = 1;
+        self.count(call.operation, Tally { example: Arc::clone(&call.place), by_phase });
         match self.recent.back_mut() {
             Some((last, times)) if last == call => *times += 1,
             _ => self.recent.push_back((call.clone(), 1)),
@@ -126,16 +178,12 @@ impl Calls {
         self.phase = Phase::Serving;
         let starts = std::mem::take(&mut self.starts);
         let mut all = Vec::new();
-        for (files, counts) in std::mem::take(&mut self.counts) {
-            let made = Operation::ALL.into_iter().zip(counts).filter(|(_, counts)| *counts != [0; 3]);
-            all.extend(made.map(|(operation, [starting, catching_up, serving])| CallCount {
-                operation,
-                files: files.clone(),
-                starting,
-                catching_up,
-                serving,
-                starts,
-            }));
+        for (files, tallies) in std::mem::take(&mut self.counts) {
+            for (operation, Tally { example, by_phase: [starting, catching_up, serving] }) in made(tallies) {
+                let files = files.clone();
+                let example = example.path.clone();
+                all.push(CallCount { operation, files, example, starting, catching_up, serving, starts });
+            }
         }
         all
     }
@@ -156,9 +204,34 @@ impl Calls {
         Some(FilePoint {
             is_after: true,
             operation: *operation,
-            files: place.glob.clone(),
+            files: self.merged_glob(place),
             occurrence: 1,
             since,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+    use rand::distr::{Alphanumeric, SampleString};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    #[test]
+    fn all_calls_on_temporary_files_have_one_count_and_leave_room_for_later_files() {
+        let mut random = ChaCha8Rng::seed_from_u64(1);
+        let mut calls = Calls::default();
+        let note = |calls: &mut Calls, path| {
+            calls.note(&Call { operation: Operation::Write, place: Place::new(path), from: None });
+        };
+        for _ in 0..1000 {
+            note(&mut calls, format!("data.{}", Alphanumeric.sample_string(&mut random, 6)));
+        }
+        assert_eq!(calls.last_point().unwrap().files, "data.*");
+        note(&mut calls, "snapshot".to_owned());
+        let counts = Vec::from_iter(calls.take_counts().into_iter().map(|it| (it.files, it.serving)));
+        assert_eq!(counts, [("data.*".to_owned(), 1000), ("snapshot".to_owned(), 1)]);
     }
 }

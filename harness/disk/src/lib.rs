@@ -62,7 +62,7 @@
 //! | `content`, `names` | undo logs of unsynced changes |
 //! | `power`, `survivors`, `undelete` | power failures |
 //! | `conditions`, `pending` | disk conditions and their effects; delayed requests |
-//! | `point`, `calls` | moments among file operations; their record |
+//! | `point`, `calls`, `temporary_names` | moments among file operations; their record; which names count as one |
 //! | `watch`, `trap`, `trap_control` | stopping a server at such a moment: the state, the held calls, the harness's side |
 //! | `evidence`, `scratch` | verification that faults take effect |
 //! | `damage`, `snapshot`, `walk` | damage to files at rest |
@@ -99,6 +99,7 @@ mod sightings;
 mod snapshot;
 mod survivors;
 mod sync;
+mod temporary_names;
 mod trap;
 mod trap_control;
 mod tree;
@@ -125,6 +126,7 @@ pub mod internal {
     pub use crate::calls::CallCount;
     pub use crate::hidden_calls::{SyncObserver, Unobserved};
     pub use crate::point::{FilePoint, Operation, Since};
+    pub use crate::temporary_names::TemporaryNames;
     pub use crate::trap_control::{Fate, LastCalls};
     pub use crate::witness::SyncWitness;
 }

@@ -9,6 +9,11 @@ const ALL_FILES: &str = "**";
 const RESTART: &str = "@restart";
 const FIRST_START: &str = "@first-start";
 const MAX_CHARS: usize = 1000;
+/// Each `x` is a hexadecimal digit.
+const UUID: &[u8] = b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+/// Most libraries begin a temporary name like this, and draw at least so many characters.
+const TEMPORARY: &str = "tmp";
+const MIN_DRAWN: usize = 6;
 
 /// A kind of call that changes the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -148,8 +153,21 @@ impl From<FilePoint> for String {
     }
 }
 
-/// Returns a glob for a path and for those like it, in which numbers and random names are `*`.
+/// Replaces each UUID by a number. Its short groups can consist of letters, and would pass for words.
+fn without_uuids(path: &str) -> String {
+    let fits = |(byte, form): (u8, &u8)| if *form == b'x' { byte.is_ascii_hexdigit() } else { byte == *form };
+    let is_uuid = |text: &str| text.bytes().zip(UUID).all(fits);
+    let mut path = path.to_owned();
+    while let Some(at) = (0..path.len()).find(|at| path.get(*at..at + UUID.len()).is_some_and(is_uuid)) {
+        path.replace_range(at..at + UUID.len(), "0");
+    }
+    path
+}
+
+/// Returns a glob for a path and for those like it, in which numbers and names that are plainly random are `*`.
+/// [`TemporaryNames`](super::temporary_names::TemporaryNames) finds the other random names.
 pub(super) fn glob_of(path: &str) -> String {
+    let path = without_uuids(path);
     let mut glob = String::new();
     for run in path.as_bytes().chunk_by(|a, b| a.is_ascii_alphanumeric() == b.is_ascii_alphanumeric()) {
         // Runs end only at ASCII characters, so each is valid text.
@@ -159,6 +177,9 @@ pub(super) fn glob_of(path: &str) -> String {
         let is_hex = run.iter().all(u8::is_ascii_hexdigit) && (numbers > 0 || run.len() >= 8);
         if !run[0].is_ascii_alphanumeric() {
             glob += &glob::Pattern::escape(&text);
+        } else if text.strip_prefix(TEMPORARY).is_some_and(|drawn| drawn.len() >= MIN_DRAWN) {
+            glob += TEMPORARY;
+            glob.push('*');
         } else if is_hex || numbers > 1 {
             glob.push('*');
         } else {
@@ -208,6 +229,25 @@ mod tests {
             paths.map(glob_of),
             ["pg_wal/*", "wal/*-*.wal", "db/MANIFEST-*", "log*.tmp", "*", "é[[]a[]]"]
         );
+    }
+
+    #[test]
+    fn one_uuid_or_temporary_name_shows_that_it_is_random() {
+        let paths =
+            ["tmp/5f0c21aa-eaae-4bcd-beef-0123456789ab/part.1", ".tmpAbcdef", ".tmpA1b2c3", "tmpfile"];
+        assert_eq!(paths.map(glob_of), ["tmp/*/part.*", ".tmp*", ".tmp*", "tmpfile"]);
+    }
+
+    #[test]
+    fn the_points_that_earlier_releases_have_stored_still_match() {
+        for (stored, path) in [
+            ("after:create(tmp/*-eaae-*-*-*)", "tmp/5f0c21aa-eaae-4bcd-8eef-0123456789ab"),
+            ("before:fsync(.*)", ".tmpA1b2c3"),
+        ] {
+            let point: FilePoint = stored.parse().unwrap();
+            assert_eq!(point.to_string(), stored);
+            assert!(crate::walk::matches(&glob::Pattern::new(&point.files).unwrap(), path.as_ref()));
+        }
     }
 
     proptest! {

@@ -64,14 +64,14 @@ pub(super) fn surest_workload(menu: &Menu) -> usize {
     menu.workloads.iter().position(|(name, _)| name == "set").unwrap_or(0)
 }
 
-/// Gives every workload every main class of faults.
+/// Gives every workload every main class of faults. A client program that only serves the test has its own runs later.
 pub(super) fn with_trials(menu: &Menu, start_seconds: f64) -> Vec<Classic> {
     let set = surest_workload(menu);
     let mut all = vec![Classic::covering(0)];
     if set > 0 {
         all.push(Classic::covering(set));
     }
-    all.extend(reset(menu));
+    all.extend(reset(menu).filter(|_| !menu.also_tests_client));
     all.extend(menu.own_faults().map(|fault| Classic::new(set, Some(fault.clone()))));
     let mut calm = Vec::new();
     for workload in 1..menu.workloads.len() {

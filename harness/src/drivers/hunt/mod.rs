@@ -9,7 +9,7 @@
 //! | `shuffles` | the runs that decide about single events |
 //! | `trials` | the runs that test many faults in turn on one cluster |
 //! | `handovers` | the runs that replace the primary of a real cluster again and again |
-//! | `points` | the runs with faults at file operations |
+//! | `points` | the runs with faults at file operations, and the first pass through them |
 //! | `own_code` | the runs for a service or a client library |
 //! | `scenario_runs` | the runs for a service's own requests |
 //! | `appeal` | which kinds of run to draw less often |

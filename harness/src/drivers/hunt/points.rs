@@ -3,14 +3,17 @@
 //! Every run with simulated disks shows which operations occur. A later run repeats its flags and tries many of them,
 //! each as soon as the system serves again. Every point gets about the same time. This
 //! follows ALICE (Pillai et al., 2014) and PACE (Alagappan et al., 2016), on running servers.
+//!
+//! Until each point has had a try, one run at a time is for them (`first_pass`). They also get a share of the drawn runs.
 
+mod first_pass;
 mod recording;
 mod sighting;
 mod step;
 
 use std::collections::BTreeMap;
 
-use disk::internal::Since;
+use disk::internal::{Since, TemporaryNames};
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -24,6 +27,7 @@ use crate::drivers::failure_search::scenario::Scenario;
 use crate::engine::flags::Concurrency;
 use crate::engine::plan::Plan;
 use crate::faults::Step;
+use first_pass::FirstPass;
 use recording::Recording;
 pub(super) use recording::first_recording;
 use sighting::{Sighting, name};
@@ -80,6 +84,9 @@ pub(super) struct Points {
     under_way: BTreeMap<String, u64>,
     /// The failed runs in which each point was the last to be reached.
     failures: BTreeMap<String, u64>,
+    /// A disk cannot tell that a name is random if its server draws only a few in a run.
+    names: TemporaryNames,
+    first_pass: FirstPass,
 }
 
 /// A point and what it has had so far.
@@ -88,12 +95,21 @@ struct Candidate<'a> {
     tries: u64,
     seconds: f64,
     calls: u64,
+    speed: Speed,
+}
+
+/// How long a try takes. The quicker points get their first try earlier.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Speed {
+    Quick,
+    RareCall,
+    /// The cluster must form twice.
+    RestartOfCluster,
 }
 
 impl Candidate<'_> {
     fn order(&self, other: &Self) -> std::cmp::Ordering {
-        let is_slow = |it: &Self| usual_wait(it.seen) > SLOW_WAIT;
-        let by_speed = is_slow(self).cmp(&is_slow(other));
+        let by_speed = self.speed.cmp(&other.speed);
         self.seconds.total_cmp(&other.seconds).then(by_speed).then(self.calls.cmp(&other.calls))
     }
 }
@@ -112,6 +128,16 @@ fn has_points(drawer: &Drawer<'_>) -> bool {
     is_free && drawer.menu.tests_files() && !drawer.base.repeats_exactly()
 }
 
+fn random_of(seed: u64) -> ChaCha8Rng {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    random.set_stream(STREAM);
+    random
+}
+
+fn count_tried(hunt: &Hunt) -> usize {
+    hunt.points.values().filter(|point| point.tried > 0).count()
+}
+
 /// Returns the run, if it is possible here.
 fn with_class(scenario: Scenario) -> Option<Drawn> {
     scenario.plan().ok().filter(|plan| plan.refusal.is_none() && plan.impossible.is_empty())?;
@@ -122,8 +148,7 @@ fn with_class(scenario: Scenario) -> Option<Drawn> {
 impl Points {
     /// Returns a run that records or tries points, if it is their turn and the target allows it.
     pub(super) fn draw(&mut self, seed: u64, drawer: &Drawer<'_>, hunt: &Hunt) -> Option<Drawn> {
-        let mut random = ChaCha8Rng::seed_from_u64(seed);
-        random.set_stream(STREAM);
+        let mut random = random_of(seed);
         let share = if drawer.menu.plan().nodes.len() == 1 { SHARE_OF_ONE_NODE } else { SHARE_OF_CLUSTER };
         if !has_points(drawer) || !random.random_bool(share) {
             return None;
@@ -132,8 +157,13 @@ impl Points {
             || self.loads.is_empty() && self.recordings < FIRST_RECORDINGS;
         let scenario = match is_recording {
             true => self.recording(seed, drawer, &mut random)?,
-            false => self.trial(drawer, hunt, &mut random)?.with_seed(seed),
+            false => self.trial(drawer.kept_load(0.0), drawer, hunt, &mut random)?.with_seed(seed),
         };
+        self.begin(scenario)
+    }
+
+    /// Counts the run and its steps, if it is possible here.
+    fn begin(&mut self, scenario: Scenario) -> Option<Drawn> {
         let drawn = with_class(scenario)?;
         self.drawn += 1;
         for point in drawn.scenario.steps().iter().filter_map(Step::file_point) {
@@ -152,18 +182,24 @@ impl Points {
         Recording { workload: at, options, rate }.scenario(seed, drawer, random)
     }
 
-    fn candidate<'a>(&self, name: &str, seen: &'a Sighting, hunt: &Hunt) -> Candidate<'a> {
+    fn candidate<'a>(&self, load: &Load, name: &str, seen: &'a Sighting, hunt: &Hunt) -> Candidate<'a> {
         let known = hunt.points.get(name).copied().unwrap_or_default();
         let tries = known.tried + self.under_way.get(name).unwrap_or(&0);
         let in_vain = known.tried.saturating_sub(known.reached) as f64 * MISS_FACTOR * longest_wait(seen, 1);
         let failed = self.failures.get(name).map_or(0.0, |runs| *runs as f64 * FAILURE_COST);
-        Candidate { seen, tries, seconds: tries as f64 * cost(seen) + in_vain + failed, calls: known.calls }
+        let speed = match seen.point.since {
+            Since::Restart if load.nodes.len() > 1 => Speed::RestartOfCluster,
+            _ if usual_wait(seen) > SLOW_WAIT => Speed::RareCall,
+            _ => Speed::Quick,
+        };
+        let seconds = tries as f64 * cost(seen) + in_vain + failed;
+        Candidate { seen, tries, seconds, calls: known.calls, speed }
     }
 
     /// Chooses a run that has shown the point with the least time so far.
     fn choose_load(&self, hunt: &Hunt, random: &mut ChaCha8Rng) -> Option<&Load> {
-        let all = self.loads.iter().flat_map(|load| &load.points);
-        let candidates = all.map(|(name, seen)| (name, self.candidate(name, seen, hunt)));
+        let all = self.loads.iter().flat_map(|load| load.points.iter().map(move |point| (load, point)));
+        let candidates = all.map(|(load, (name, seen))| (name, self.candidate(load, name, seen, hunt)));
         let (first, _) = candidates.min_by(|(_, one), (_, other)| one.order(other))?;
         let weight = |load: &Load| {
             // These two show a lost write at the end of a run, however many others follow it.
@@ -174,12 +210,17 @@ impl Points {
         self.loads.choose_weighted(random, weight).ok()
     }
 
-    /// Returns a run with more points than it has time for, because the time of a restart is not known.
-    fn trial(&self, drawer: &Drawer<'_>, hunt: &Hunt, random: &mut ChaCha8Rng) -> Option<Scenario> {
+    /// Returns a run with more points than fit into `length` seconds, because the time of a restart is not known.
+    fn trial(
+        &self,
+        length: f64,
+        drawer: &Drawer<'_>,
+        hunt: &Hunt,
+        random: &mut ChaCha8Rng,
+    ) -> Option<Scenario> {
         let load = self.choose_load(hunt, random)?;
         let mut candidates =
-            Vec::from_iter(load.points.iter().map(|(name, seen)| self.candidate(name, seen, hunt)));
-        let length = drawer.kept_load(0.0);
+            Vec::from_iter(load.points.iter().map(|(name, seen)| self.candidate(load, name, seen, hunt)));
         let max_steps = if load.is_queue { MAX_STEPS_OF_QUEUE } else { MAX_STEPS };
         // A step begins only after a success if the previous one is planned to end earlier.
         let gap_ms = if load.nodes.len() == 1 { 1 } else { ms(PAUSE) };
@@ -230,13 +271,19 @@ impl Points {
         for point in scenario.steps().iter().filter_map(Step::file_point) {
             self.under_way.entry(name(point)).and_modify(|steps| *steps = steps.saturating_sub(1));
         }
-        let Some(sample) = sample else { return };
-        self.note_tries(scenario, sample, hunt);
-        if !sample.calls.counts.is_empty()
-            && let Ok(plan) = scenario.plan()
-        {
-            self.note_sightings(scenario, plan, sample, hunt);
+        let mut has_advanced = false;
+        if let Some(sample) = sample {
+            let tried_before = count_tried(hunt);
+            self.note_tries(scenario, sample, hunt);
+            has_advanced = count_tried(hunt) > tried_before;
+            if !sample.calls.counts.is_empty()
+                && let Ok(plan) = scenario.plan()
+            {
+                has_advanced |= self.loads.is_empty();
+                self.note_sightings(scenario, plan, sample, hunt);
+            }
         }
+        self.first_pass.note_end(scenario.seed(), has_advanced);
     }
 
     fn note_tries(&mut self, scenario: &Scenario, sample: &Sample, hunt: &mut Hunt) {
@@ -261,8 +308,29 @@ impl Points {
         }
     }
 
+    /// Forgets the points at names that have turned out to be random, since no other run has those files.
+    fn note_names(&mut self, sample: &Sample, hunt: &mut Hunt) {
+        let mut has_learned = false;
+        for count in sample.calls.counts.iter().chain(&sample.calls.first_start) {
+            has_learned |= self.names.learn(&count.example, &count.files);
+        }
+        if !has_learned {
+            return;
+        }
+        for load in &mut self.loads {
+            load.points.retain(|name, seen| {
+                let is_fixed = self.names.glob(&seen.example, &seen.point.files) == seen.point.files;
+                if !is_fixed {
+                    hunt.points.remove(name);
+                }
+                is_fixed
+            });
+        }
+    }
+
     fn note_sightings(&mut self, scenario: &Scenario, plan: Plan, sample: &Sample, hunt: &mut Hunt) {
-        let mut points = sighting::of_run(sample, &plan);
+        self.note_names(sample, hunt);
+        let mut points = sighting::of_run(sample, &plan, &self.names);
         points.retain(|name, seen| {
             let has_room = hunt.points.len() < MAX_POINTS || hunt.points.contains_key(name);
             if has_room {
@@ -295,3 +363,6 @@ impl Points {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

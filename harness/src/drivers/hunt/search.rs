@@ -74,6 +74,9 @@ struct Searcher<'h, 'a> {
     appeal: Appeal,
     /// Whether the last drawn run was the turn of one with handovers.
     had_handovers: bool,
+    /// Whether the last run that began was of the first pass through the points.
+    had_first_pass: bool,
+    under_way: usize,
     usage: Usage,
     last_start: Instant,
     lanes: Lanes,
@@ -178,6 +181,8 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
         classics,
         appeal: Appeal::default(),
         had_handovers: false,
+        had_first_pass: false,
+        under_way: 0,
         usage: Usage::start(),
         last_start: Instant::now(),
         lanes: Lanes::default(),
@@ -224,9 +229,10 @@ impl Search for Searcher<'_, '_> {
             }
         }
         let lacked_failover = self.hunter.hunt.measured.is_none_or(|it| it.failover_seconds.is_none());
+        // A run whose load ended early has still tried its points, if it was checked.
         let sample = ended
             .as_ref()
-            .filter(|ended| !ended.is_cut_off)
+            .filter(|ended| !ended.is_cut_off || ended.sample.tested.counts_for(TestedFor::Search))
             .map(|ended| &ended.sample)
             .filter(|_| drawn.is_promised && self.hunter.menu.tests_files());
         self.hunter.points.note(&drawn.scenario, sample, &mut self.hunter.hunt);

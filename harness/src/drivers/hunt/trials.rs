@@ -47,7 +47,7 @@ const OTHER_VARIETIES: usize = 8;
 /// After a main fault, brief ones get this part of the time that it took.
 const BRIEF_PART: u64 = 3;
 /// The operations per second of such a run on a cluster. More would leave room for fewer clusters.
-const COVERING_RATE: f64 = 100.0;
+pub(super) const COVERING_RATE: f64 = 100.0;
 /// In seconds: the load before the first trial, which gives faults something to lose.
 pub(super) const LEAD: f64 = 1.0;
 /// In seconds: how long a trial waits for a failover whose time is not known.
@@ -60,6 +60,13 @@ fn suits_a_trial(choice: &Choice) -> bool {
     let is_listed = |class| MAIN_CLASSES.contains(&class) || OTHER_CLASSES.contains(&class);
     // A trial chooses its own length.
     choice.settings.length_ms.is_none() && choice.is_standard() && choice.class().is_some_and(is_listed)
+}
+
+/// Returns the faults of the runs that cover the classes. If the servers are under test, the connections of a client
+/// program come later.
+fn for_covering(menu: &Menu) -> Vec<&Choice> {
+    let is_for_client = |choice: &Choice| menu.also_tests_client && choice.acts_on_connections();
+    menu.faults.iter().filter(|it| it.is_promised && suits_a_trial(it) && !is_for_client(it)).collect()
 }
 
 pub(super) fn ms(seconds: f64) -> u64 {
@@ -179,8 +186,9 @@ impl Drawer<'_> {
                 FaultClass::CrashLoop => on_nodes(class, None, Some(NodeSelector::Majority)),
                 _ => on_nodes(class, None, Some(leader)),
             };
-            let is_alike = |it: &&Choice| it.is_promised && suits_a_trial(it) && it.class() == Some(class);
-            let any = Vec::from_iter(menu.faults.iter().filter(is_alike)).choose(random).copied().cloned();
+            let mut alike = for_covering(menu);
+            alike.retain(|it| it.class() == Some(class));
+            let any = alike.choose(random).copied().cloned();
             menu.promised(&usual).or(any)
         };
         MAIN_CLASSES.into_iter().filter_map(of_class).collect()
@@ -208,8 +216,7 @@ impl Drawer<'_> {
         let mut first = Vec::from_iter(MAIN_CLASSES.iter().filter_map(of_class));
         // The first measures the failover, and a slow system may not reach the last.
         first.get_mut(1..).unwrap_or_default().shuffle(random);
-        let promised =
-            Vec::from_iter(self.menu.faults.iter().filter(|it| it.is_promised && suits_a_trial(it)));
+        let promised = for_covering(self.menu);
         let others = Vec::from_iter(promised.choose_multiple(random, OTHER_VARIETIES).copied().cloned());
         let others = supply(&scenario, &others).unwrap_or(supplied);
         let mut brief = Supply::of(others.iter().filter(|step| !step.fault.brings_down()).cloned(), nodes);

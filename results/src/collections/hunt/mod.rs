@@ -62,6 +62,8 @@ pub struct Hunt {
     pub seed: u64,
     /// The number of runs that have been drawn.
     pub drawn: u64,
+    /// Those of them that were to give points at file operations their first try.
+    pub drawn_for_points: u64,
     /// Whether the budget is spent, or `--first` has ended the search.
     pub finished: bool,
     /// The result of [`Hunt::conclude`].

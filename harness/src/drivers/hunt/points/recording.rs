@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::step::{CATCH_UP, crash, ms};
-use super::{PAUSE, STREAM, has_points, with_class};
+use super::{PAUSE, has_points, random_of, with_class};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::hunt::classics::surest_workload;
 use crate::drivers::hunt::draw::{Drawer, Drawn};
@@ -29,8 +28,7 @@ pub(in crate::drivers::hunt) fn first_recording(seed: u64, drawer: &Drawer<'_>) 
     if !has_points(drawer) || drawer.menu.plan().nodes.len() > 1 {
         return None;
     }
-    let mut random = ChaCha8Rng::seed_from_u64(seed);
-    random.set_stream(STREAM);
+    let mut random = random_of(seed);
     let workload = surest_workload(drawer.menu);
     let options = drawer.other_values(&drawer.menu.workloads[workload].1, &mut random);
     with_class(Recording { workload, options, rate: FIRST_RATE }.scenario(seed, drawer, &mut random)?)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use disk::internal::{CallCount, FilePoint, Since};
+use disk::internal::{CallCount, FilePoint, Since, TemporaryNames};
 
 use crate::drivers::failure_search::sample::Sample;
 use crate::engine::plan::Plan;
@@ -12,6 +12,8 @@ const MAX_CALLS_PER_START: u64 = 3;
 
 pub(super) struct Sighting {
     pub(super) point: FilePoint,
+    /// The path of one of its files.
+    pub(super) example: String,
     /// The calls in the whole run.
     pub(super) total: u64,
     /// On one node: the calls in each second, or at each start.
@@ -26,7 +28,7 @@ pub(super) fn name(point: &FilePoint) -> String {
 }
 
 /// Returns the points of a run by name.
-pub(super) fn of_run(sample: &Sample, plan: &Plan) -> BTreeMap<String, Sighting> {
+pub(super) fn of_run(sample: &Sample, plan: &Plan, names: &TemporaryNames) -> BTreeMap<String, Sighting> {
     let is_alone = plan.nodes.len() == 1;
     let of_load = sample.calls.counts.iter().flat_map(|count| {
         let count = if is_alone { without_catching_up(count) } else { count.clone() };
@@ -39,7 +41,8 @@ pub(super) fn of_run(sample: &Sample, plan: &Plan) -> BTreeMap<String, Sighting>
     // Each of these costs a whole run, and a crash after a call is much like one before the next.
     let of_first_start = of_first_start.filter(|seen| !seen.point.is_after);
     let mut all = BTreeMap::<String, Sighting>::new();
-    for seen in of_load.chain(of_first_start) {
+    for mut seen in of_load.chain(of_first_start) {
+        seen.point.files = names.glob(&seen.example, &seen.point.files);
         let total = seen.total;
         all.entry(name(&seen.point)).and_modify(|known| known.total += total).or_insert(seen);
     }
@@ -76,6 +79,7 @@ fn around(count: &CallCount, since: Since, total: u64, span: f64) -> Vec<Sightin
             occurrence: 1,
             since,
         },
+        example: count.example.clone(),
         total,
         calls: total as f64 / span,
         is_catch_up: false,
@@ -91,8 +95,16 @@ mod tests {
 
     fn seen(starting: u64, catching_up: u64, serving: u64) -> Vec<Sighting> {
         let files = "lock".to_owned();
-        let count =
-            CallCount { operation: Operation::Create, files, starting, catching_up, serving, starts: 3 };
+        let example = files.clone();
+        let count = CallCount {
+            operation: Operation::Create,
+            files,
+            example,
+            starting,
+            catching_up,
+            serving,
+            starts: 3,
+        };
         during_load(&count, 5.0).into_iter().filter(|it| it.point.is_after).collect()
     }
 

@@ -22,6 +22,11 @@ const FIRST_WAIT: f64 = 2.0;
 /// In seconds: how long after a server is ready the calls of its start and of its catching up can come.
 const AFTER_START: f64 = 0.1;
 pub(super) const CATCH_UP: f64 = 2.0;
+/// In seconds: the least that a fault on a cluster lasts, and the same while other points wait for their first try.
+const LEAST_DOWN: f64 = 1.0;
+const FIRST_DOWN: f64 = 0.3;
+/// In ms: how long the servers stay down if none is left to take over.
+const ALL_DOWN: u64 = 100;
 
 pub(super) fn ms(seconds: f64) -> u64 {
     (seconds * 10.0).round() as u64 * 100
@@ -81,7 +86,8 @@ pub(super) fn step_at(
         false => &[NodeSelector::All, NodeSelector::One],
     };
     let failover = drawer.measured.failover_seconds.unwrap_or(1.0);
-    let lasts = if nodes.len() == 1 { 0.0 } else { (1.5 * failover).clamp(1.0, MAX_WAIT) };
+    let least = if tries == 0 { FIRST_DOWN } else { LEAST_DOWN };
+    let lasts = if nodes.len() == 1 { 0.0 } else { (1.5 * failover).clamp(least, MAX_WAIT) };
     let for_ms = ms(lasts).max(1);
     let mut specs = Vec::new();
     for (variety, promise) in faults.into_iter().flatten() {
@@ -95,6 +101,8 @@ pub(super) fn step_at(
         specs.extend(promised.choose(random).map(|aim| crash(variety, **aim)));
     }
     let fault = specs.get(tries as usize % specs.len().max(1))?.draw(nodes, 0, &[], random);
+    let stops_all = fault.brings_down() && fault.selector() == Some(NodeSelector::All);
+    let for_ms = if stops_all { for_ms.min(ALL_DOWN) } else { for_ms };
     let reachable = if point.since == Since::Now { seen.calls * USUAL_WAIT } else { seen.calls };
     let most = reachable.clamp(1.0, MAX_OCCURRENCE) as u32;
     let occurrence = if tries < 2 { most.min(tries as u32 + 1) } else { random.random_range(1..=most) };

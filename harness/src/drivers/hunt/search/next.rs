@@ -22,6 +22,7 @@ impl Searcher<'_, '_> {
         if hunter.base.repeats_exactly() {
             return true;
         }
+        self.under_way = under_way;
         let sampled = self.usage.sample(under_way);
         if let Some((measured, sampled)) = hunter.hunt.measured.as_mut().zip(sampled) {
             measured.cores_per_run = sampled.cores_per_run;
@@ -32,7 +33,8 @@ impl Searcher<'_, '_> {
             self.is_calm = is_local && usage::has_all_cores() && sampled.recent_busy_share < CPU_SHARE;
             self.machine.set_calm(self.is_calm);
         }
-        let under_way = under_way - self.lanes.waiting();
+        let is_for_points = has_lane_for_points(hunter) && hunter.points.has_first_pass_running();
+        let under_way = under_way - self.lanes.waiting() - usize::from(is_for_points);
         // A start is the busiest part of a run, and must show in a sample before the next run is added.
         let start_seconds = hunter.hunt.measured.unwrap_or_default().start_seconds;
         let has_settled = self.last_start.elapsed().as_secs_f64() >= start_seconds / 2.0;
@@ -43,7 +45,45 @@ impl Searcher<'_, '_> {
             self.last_start = Instant::now();
         }
         // The pace of the next run decides.
-        if hunter.own_code.is_some() && self.draws { self.machine.admits_runs() } else { self.has_job }
+        if hunter.own_code.is_some() && self.draws {
+            return self.machine.admits_runs();
+        }
+        self.has_job || self.is_turn_of_points()
+    }
+
+    /// Returns whether a run may begin that gives points at file operations their first try.
+    fn is_turn_of_points(&self) -> bool {
+        let hunter = &*self.hunter;
+        if !self.draws || hunter.points.has_first_pass_running() || !self.awaits_points() {
+            return false;
+        }
+        match has_lane_for_points(hunter) {
+            // The first run of the usual plan begins before it.
+            true => self.under_way > 0 && self.machine.admits_runs() && usage::has_free_memory(),
+            // The pass must then neither delay a workload nor take every run.
+            false => {
+                let is_after_classics = self.next_classic() >= self.classics.len();
+                self.has_job && is_after_classics && (self.under_way > 0 || !self.had_first_pass)
+            }
+        }
+    }
+
+    /// Returns whether the servers are under test, and points at their files await their first try.
+    fn awaits_points(&self) -> bool {
+        let hunter = &*self.hunter;
+        let tests_servers = !hunter.menu.aims_at_own_code && !hunter.menu.has_only_scenarios();
+        tests_servers && hunter.points.is_in_first_pass(&hunter.drawer(), &hunter.hunt)
+    }
+
+    fn next_for_points(&mut self, drawer: &Drawer<'_>) -> Option<Drawn> {
+        if !self.is_turn_of_points() {
+            return None;
+        }
+        let hunter = &mut *self.hunter;
+        let drawn = hunter.points.draw_for_first_pass(hunter.upcoming_seed(), drawer, &hunter.hunt)?;
+        hunter.next_seed();
+        hunter.hunt.drawn_for_points += 1;
+        Some(drawn)
     }
 
     pub(super) fn next_run(&mut self) -> Option<(Purpose, Drawn)> {
@@ -80,10 +120,17 @@ impl Searcher<'_, '_> {
             return self.next_for_own_code(self.open_lanes(), &drawer);
         }
         let classic = self.next_classic();
-        let for_client = (classic >= self.classics.len()).then(|| self.next_for_client(&drawer)).flatten();
+        if let Some(drawn) = self.next_for_points(&drawer) {
+            self.had_first_pass = true;
+            return Some((Purpose::Search, drawn));
+        }
+        // The servers come first: each workload, and the points at their files.
+        let is_clients_turn = classic >= self.classics.len() && !self.awaits_points();
+        let for_client = is_clients_turn.then(|| self.next_for_client(&drawer)).flatten();
         if for_client.is_some() || !self.has_job {
             return for_client;
         }
+        self.had_first_pass = false;
         let (_, is_shuffle_due) = self.next_turn();
         let seed = self.hunter.next_seed();
         if is_shuffle_due && let Some(drawn) = drawer.shuffled(seed) {
@@ -163,7 +210,9 @@ impl Searcher<'_, '_> {
         let (_, shards) = self.hunter.turns();
         let classics = (self.classics.len() as u64).div_ceil(shards);
         let measuring = if self.hunter.drawer().measures_before_trials() { 0 } else { MEASURING_RUNS };
-        shuffles::turn(self.hunter.menu, self.hunter.hunt.drawn.saturating_sub(measuring), classics)
+        let hunt = &self.hunter.hunt;
+        let usual = hunt.drawn.saturating_sub(measuring).saturating_sub(hunt.drawn_for_points);
+        shuffles::turn(self.hunter.menu, usual, classics)
     }
 
     /// Shards take the classic runs in turns.
@@ -171,6 +220,11 @@ impl Searcher<'_, '_> {
         let (first, step) = self.hunter.turns();
         (first + self.next_turn().0 * step) as usize
     }
+}
+
+/// Unless `--jobs` limits the runs, that of the first pass through the points is one more. It mostly waits for restarts.
+fn has_lane_for_points(hunter: &Hunter<'_>) -> bool {
+    hunter.job_limits.start() < hunter.job_limits.end()
 }
 
 /// A run that is cut off has no final reads. Its start is slower than the measured one, which had the machine to

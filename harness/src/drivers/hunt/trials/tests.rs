@@ -36,6 +36,24 @@ fn the_first_runs_give_every_workload_every_main_class() {
 }
 
 #[test]
+fn each_workload_of_a_server_comes_before_the_connections_of_its_client_program() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("store.toml");
+    let text = "workloads = ['register', 'counter', 'queue']
+        node = { command = 'true' }
+        client = { protocol = 'json-lines', address = '{{ node.client_ip }}:1', command = ['true'] }";
+    std::fs::write(&file, text).unwrap();
+    let hunt = prepared_as_given(&file.display().to_string());
+    assert!(hunt.2.faults.iter().any(Choice::acts_on_connections));
+    let runs = first_runs_of(&hunt, 5.0);
+    assert_eq!(Vec::from_iter(runs.iter().take(3).map(Drawn::workload)), ["register", "counter", "queue"]);
+    for run in runs {
+        let steps = run.scenario.plan().unwrap().schedule.steps;
+        assert!(!steps.iter().any(|step| step.fault.acts_on_connections()), "{steps:?}");
+    }
+}
+
+#[test]
 fn a_limit_of_one_fault_keeps_the_trials_and_lets_none_overlap() {
     let mut hunt = prepared_as_given("raft-kv -w set");
     hunt.2.settings.max_faults = Some(1);
