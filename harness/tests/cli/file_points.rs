@@ -167,6 +167,28 @@ fn a_run_whose_point_never_comes_is_not_valid() {
 }
 
 #[test]
+fn temporary_files_have_one_point_for_each_call_and_another_run_reaches_it() {
+    if lacks_fuse() {
+        return;
+    }
+    let dir = TestDir::new();
+    dir.file("replacing.py", include_str!("hunts/replacing.py"));
+    let target = dir.file("replacing.toml", include_str!("hunts/replacing.toml"));
+    let flags = "-r 100 --min-operations 100 --op-timeout 10s --json";
+    let hunt = format!("hunt {target} {flags} --runs 2 --jobs 1 --budget 1h --out {}", dir.out().display());
+    let hunt = finish(stormglass(hunt.split(' '))).without_violation().json();
+    let points = Vec::from_iter(hunt["points"].as_object().unwrap().keys().map(String::as_str));
+    let mut temporary = points.clone();
+    temporary.retain(|point| point.starts_with("after:") && point.contains("new") && !point.contains('@'));
+    assert_eq!(temporary, ["after:create(new.*)", "after:fsync(new.*)", "after:write(new.*)"]);
+
+    let steps = Vec::from_iter((0..).zip(&temporary).map(|(id, point)| step(id, "kill", point)));
+    let steps = dir.file("schedule.json", &schedule(&steps));
+    let _ = finish(dir.run(&format!("{target} {flags} --schedule {steps} -t 1s"))).without_violation();
+    assert_eq!(dir.history().iter().filter(|event| is_installed(event, "kill")).count(), temporary.len());
+}
+
+#[test]
 fn what_cannot_work_is_refused() {
     for (flags, reason) in [
         ("-f kill --when after:move", "`move` is not one of write, fsync"),
