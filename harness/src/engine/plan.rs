@@ -48,7 +48,7 @@ use crate::engine::flags::shell::{quote, shell_words};
 use crate::engine::flags::{RunArgs, rerun};
 use crate::engine::secrets::{Secrets, mask_secret};
 use crate::engine::workload_file::Custom;
-use crate::faults::{FaultClass, Schedule};
+use crate::faults::{FaultClass, Schedule, Step};
 use endpoints::Servers;
 use options::{SplitOptions, split_options};
 pub(crate) use options::{typed_options, workload_option};
@@ -149,6 +149,8 @@ pub(crate) struct Plan {
     faults_arg: Option<String>,
     pub(crate) fault_definitions: faults::FaultDefinitions,
     pub(crate) fault_timing: faults::FaultTiming,
+    /// The steps of the first round that the target promises to survive, without ids and times. A hunt begins with them.
+    pub(crate) promised_round: Vec<Step>,
     /// Whether a fault waits until no other is active and every member is ready.
     pub(crate) takes_turns: bool,
     /// Whether the run may push existing servers over their limits.
@@ -387,6 +389,7 @@ impl Plan {
             home: super::inputs::Home::of(args),
             faults_arg: args.faults.clone(),
             fault_timing: fault_plan.timing,
+            promised_round: fault_plan.promised_round,
             may_overfill: args.containers.allow.contains(&Allowance::Overfill),
             connections: demand,
             takes_turns: capabilities.is_shared()

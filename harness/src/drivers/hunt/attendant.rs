@@ -18,31 +18,23 @@ use crate::engine::patience::{Mailbox, Terms};
 /// The time that a run has to heal after a signal. A server that does not start can keep it waiting for minutes.
 const LAST_HEALING: Duration = Duration::from_secs(20);
 
-/// The first run has trials for this many starts, and at least this long. Later runs wait for its points.
-const FIRST_LOAD_PER_START: u32 = 3;
-const MIN_FIRST_LOAD: Duration = Duration::from_secs(6);
-
 /// What a hunt learns from its first run while that lasts.
 pub(super) struct FirstRun {
     began: Instant,
-    /// Whether its load is to end after a few times its start.
-    has_open_end: bool,
     /// The time until it served.
     pub(super) start: OnceLock<Duration>,
 }
 
 impl FirstRun {
-    pub(super) fn new(has_open_end: bool) -> Self {
-        FirstRun { began: Instant::now(), has_open_end, start: OnceLock::new() }
+    pub(super) fn new() -> Self {
+        FirstRun { began: Instant::now(), start: OnceLock::new() }
     }
 
-    /// Returns whether the load of the run under `root` has lasted long enough.
-    fn is_over(&self, root: &Path) -> bool {
+    /// Notes when the run under `root` begins to serve.
+    fn watch(&self, root: &Path) {
         if self.start.get().is_none() && has_served(root) {
             self.start.get_or_init(|| self.began.elapsed());
         }
-        let end = self.start.get().map(|start| *start + MIN_FIRST_LOAD.max(*start * FIRST_LOAD_PER_START));
-        self.has_open_end && end.is_some_and(|end| self.began.elapsed() >= end)
     }
 }
 
@@ -162,11 +154,8 @@ impl Attendant for RunAttendant<'_> {
     fn attend(&mut self, root: &Path, is_search_over: bool) -> Option<Stopping> {
         if self.signalled_at.is_none() {
             self.answer(root);
-            if let Some(mailbox) =
-                self.first_run.take_if(|first| first.is_over(root)).and(self.mailbox.as_ref())
-            {
-                // The load also ends at its time limit.
-                let _ = mailbox.end_load();
+            if let Some(first) = self.first_run {
+                first.watch(root);
             }
             if !is_search_over || self.lets_finish() {
                 return None;

@@ -2,6 +2,7 @@
 
 use workloads::Capability;
 
+use super::draw::Drawer;
 use super::menu::Menu;
 use super::roles;
 use crate::faults::choice::{Choice, OWN_LENGTH, POWER_FAILURE, on_nodes};
@@ -22,6 +23,8 @@ pub(super) struct Classic {
     pub(super) is_rapid: bool,
     /// Whether it has a trial of each main class, in place of one fault.
     pub(super) covers_classes: bool,
+    /// Whether it begins with the faults of a default run's first round.
+    pub(super) has_first_round: bool,
     /// Whether those trials wait long for a failover that the hunt has not measured yet.
     pub(super) awaits_failover: bool,
     pub(super) when: Option<Trigger>,
@@ -34,6 +37,7 @@ impl Classic {
             fault,
             is_rapid: false,
             covers_classes: false,
+            has_first_round: false,
             awaits_failover: false,
             when: None,
         }
@@ -41,6 +45,10 @@ impl Classic {
 
     fn covering(workload: usize) -> Self {
         Classic { covers_classes: true, ..Classic::new(workload, None) }
+    }
+
+    fn first_round(workload: usize) -> Self {
+        Classic { has_first_round: true, ..Classic::new(workload, None) }
     }
 
     /// Returns the length of its fault in failovers, if the fault must outlast one.
@@ -65,9 +73,10 @@ pub(super) fn surest_workload(menu: &Menu) -> usize {
 }
 
 /// Gives every workload every main class of faults. A client program that only serves the test has its own runs later.
-pub(super) fn with_trials(menu: &Menu, start_seconds: f64) -> Vec<Classic> {
+pub(super) fn with_trials(drawer: &Drawer<'_>) -> Vec<Classic> {
+    let menu = drawer.menu;
     let set = surest_workload(menu);
-    let mut all = vec![Classic::covering(0)];
+    let mut all = vec![Classic { has_first_round: drawer.has_first_round(), ..Classic::covering(0) }];
     if set > 0 {
         all.push(Classic::covering(set));
     }
@@ -75,7 +84,7 @@ pub(super) fn with_trials(menu: &Menu, start_seconds: f64) -> Vec<Classic> {
     all.extend(menu.own_faults().map(|fault| Classic::new(set, Some(fault.clone()))));
     let mut calm = Vec::new();
     for workload in 1..menu.workloads.len() {
-        match start_seconds > SLOW_START {
+        match drawer.measured.start_seconds > SLOW_START {
             true => calm.push(Classic::new(workload, None)),
             false => all.push(Classic::new(workload, None)),
         }
@@ -90,16 +99,22 @@ pub(super) fn with_trials(menu: &Menu, start_seconds: f64) -> Vec<Classic> {
     all
 }
 
-/// Returns a few runs with one fault each, and then each workload without faults.
-pub(super) fn of_one_fault(menu: &Menu) -> Vec<Classic> {
+/// Returns a few runs with one fault at a time, and then each workload without faults.
+pub(super) fn of_one_fault(drawer: &Drawer<'_>) -> Vec<Classic> {
+    let menu = drawer.menu;
     let power_failure = on_nodes(FaultClass::Disk, Some(POWER_FAILURE), Some(NodeSelector::All));
     let crash_loop = on_nodes(FaultClass::CrashLoop, None, Some(NodeSelector::Majority));
     let set = surest_workload(menu);
     let promised =
         |workload, spec: &FaultSpec| Some(Classic::new(workload, Some(menu.promised_for(spec, OWN_LENGTH)?)));
-    let mut all = kills_of_roles(menu, set);
-    all.extend(promised(0, &isolation(menu)));
-    all.extend(reset(menu));
+    let mut all = Vec::new();
+    if drawer.has_first_round() {
+        all.push(Classic::first_round(0));
+    } else {
+        all.extend(kills_of_roles(menu, set));
+        all.extend(promised(0, &isolation(menu)));
+    }
+    all.extend(reset(menu).filter(|_| !menu.also_tests_client));
     // A system that starts slowly has time for only a few runs.
     all.extend(menu.own_faults().map(|fault| Classic::new(set, Some(fault.clone()))));
     all.extend(promised(set, &power_failure));

@@ -13,6 +13,7 @@
 //! - three to five nodes, up to 64 clients, a rate and a timeout
 //! - the options that the target marks as safe to vary
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -291,20 +292,30 @@ impl Drawer<'_> {
                 None => {}
             }
         }
-        let has_faults = !faults.is_empty() || menu.has_fixed_faults && !plan.schedule.steps.is_empty();
+        let has_first_round = classic.is_some_and(|classic| classic.has_first_round);
+        let has_fixed_steps = menu.has_fixed_faults && !plan.schedule.steps.is_empty();
+        let has_faults = !faults.is_empty() || has_fixed_steps || has_first_round;
         self.size(&mut scenario, plan, has_faults, style, random);
         let trials = match classic {
             Some(classic) if classic.covers_classes => {
                 self.covering_trials(&scenario, classic, &faults, random)
             }
+            Some(classic) if has_first_round => self.first_round_alone(&scenario, classic, random),
             Some(_) => None,
             None => self.drawn_trials(&scenario, &faults, random),
         };
         let scenario = trials.unwrap_or(scenario);
-        let classes = faults.iter().map(Choice::name).chain(faults.is_empty().then_some(NO_FAULTS));
+        let mut classes = Vec::from_iter(faults.iter().map(Choice::name));
+        if has_first_round && classes.is_empty() {
+            classes
+                .extend(BTreeSet::from_iter(scenario.steps().iter().map(|step| step.fault.class().name())));
+        }
+        if classes.is_empty() {
+            classes.push(NO_FAULTS);
+        }
         Drawn {
             scenario,
-            classes: classes.map(str::to_owned).collect(),
+            classes: classes.into_iter().map(str::to_owned).collect(),
             is_promised: faults.iter().all(|choice| choice.is_promised),
         }
     }

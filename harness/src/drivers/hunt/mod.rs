@@ -5,7 +5,7 @@
 //! | `menu` | the workloads and faults to choose from |
 //! | `lacking` | the faults that this machine lacks, and whether a hunt can pass without them |
 //! | `measure`, `draw` | the first runs, which set the time scales; the flags of each later run |
-//! | `classics` | the runs that come before the drawn ones |
+//! | `classics`, `first_round` | the runs that come before the drawn ones; the faults of the very first |
 //! | `shuffles` | the runs that decide about single events |
 //! | `trials` | the runs that test many faults in turn on one cluster |
 //! | `handovers` | the runs that replace the primary of a real cluster again and again |
@@ -40,6 +40,7 @@ mod display;
 mod draw;
 pub(crate) mod file;
 mod findings;
+mod first_round;
 mod folder;
 mod handovers;
 mod issue;

@@ -107,7 +107,8 @@ pub(super) fn search(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
     if !hunter.is_measured() && hunter.drawer().measures_before_trials() {
         let seed = hunter.next_seed();
         let drawer = hunter.drawer();
-        let own = hunter.own_code.as_mut().and_then(|plan| plan.first(seed, &drawer));
+        let own = hunter.own_code.as_mut().filter(|_| drawer.menu.aims_at_own_code);
+        let own = own.and_then(|plan| plan.first(seed, &drawer));
         let first = match own {
             Some(drawn) => drawn,
             None if hunter.menu.has_only_scenarios() => {
@@ -129,7 +130,7 @@ fn perform(hunter: &mut Hunter<'_>, queue: Vec<(Purpose, Drawn)>, draws: bool) -
         Some(_) => (RUNS_PER_JOB * hunter.job_limits.start()).max(*hunter.job_limits.end()),
         None => *hunter.job_limits.end(),
     };
-    let first_run = FirstRun::new(hunter.menu.aims_at_own_code);
+    let first_run = FirstRun::new();
     let order = hunter.base.order(WINDOW);
     let deadline = Deadline::of(hunter);
     let is_cancelled = || deadline.is_reached();

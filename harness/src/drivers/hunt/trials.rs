@@ -46,6 +46,8 @@ const BRIEF_TRIAL: f64 = 1.0;
 const OTHER_VARIETIES: usize = 8;
 /// After a main fault, brief ones get this part of the time that it took.
 const BRIEF_PART: u64 = 3;
+/// The load waits for the faults of the first round up to this rank.
+const MAIN_RANK: u8 = 1;
 /// The operations per second of such a run on a cluster. More would leave room for fewer clusters.
 pub(super) const COVERING_RATE: f64 = 100.0;
 /// In seconds: the load before the first trial, which gives faults something to lose.
@@ -165,8 +167,8 @@ impl Drawer<'_> {
     /// Returns the runs that come before the drawn ones.
     pub(super) fn classics(&self) -> Vec<Classic> {
         match self.has_trials() {
-            true => classics::with_trials(self.menu, self.measured.start_seconds),
-            false => classics::of_one_fault(self.menu),
+            true => classics::with_trials(self),
+            false => classics::of_one_fault(self),
         }
     }
 
@@ -194,7 +196,71 @@ impl Drawer<'_> {
         MAIN_CLASSES.into_iter().filter_map(of_class).collect()
     }
 
-    /// Returns the run with a trial of each of the `main` faults, and then drawn ones.
+    /// Adds a trial for each pair of the first round. Returns the ids of those that the load should wait for.
+    fn add_first_round(
+        &self,
+        trials: &mut Trials,
+        scenario: &Scenario,
+        classic: &Classic,
+        random: &mut ChaCha8Rng,
+    ) -> Vec<u64> {
+        let mut main_ids = Vec::new();
+        for step in self.first_round(scenario, self.longest) {
+            if step.first_round_rank <= Some(MAIN_RANK) {
+                main_ids.push(trials.steps.len() as u64);
+            }
+            // A default run cannot know how long a failover takes.
+            let is_bounded =
+                |it: &Choice| it.class() == Some(step.fault.class()) && it.settings.length_ms.is_some();
+            let effect_within_ms = match step.effect_within_ms {
+                Some(own) if !self.menu.faults.iter().any(is_bounded) => {
+                    Some(own.max(self.failover_wait_ms(&step, classic)))
+                }
+                own => own,
+            };
+            // With a rank, the step would give its time to the trials after the round.
+            trials.add(vec![Step { effect_within_ms, first_round_rank: None, ..step }], random);
+        }
+        main_ids
+    }
+
+    /// Returns the run with only the first round, for a hunt that has no other trials.
+    pub(super) fn first_round_alone(
+        &self,
+        scenario: &Scenario,
+        classic: &Classic,
+        random: &mut ChaCha8Rng,
+    ) -> Option<Scenario> {
+        let mut trials = Trials::new(self.menu);
+        let main_ids = self.add_first_round(&mut trials, scenario, classic, random);
+        trials.steps.first()?;
+        let mut scenario = scenario.clone();
+        if self.is_free("time_limit") {
+            let needed = self.needed_seconds(&trials);
+            scenario.args.time_limit = time(needed.min(self.kept_load(needed)));
+            self.require(&mut trials, &main_ids, scenario.args.time_limit);
+        }
+        let limit_ms = scenario.args.time_limit.as_millis() as u64;
+        // A given time limit can be shorter than the usual lead.
+        let early_ms = ms(LEAD).saturating_sub(limit_ms / 10);
+        let steps = trials.steps.into_iter().map(|step| Step { at_ms: step.at_ms - early_ms, ..step });
+        Some(scenario.with_steps(steps.filter(|step| step.at_ms < limit_ms).collect()))
+    }
+
+    fn needed_seconds(&self, trials: &Trials) -> f64 {
+        let delays_ms: u64 = trials.steps.iter().map(|step| self.delay_ms(step)).sum();
+        (trials.next_ms + delays_ms) as f64 / 1000.0
+    }
+
+    /// Lets the load wait for these steps, unless the end of the search would cut it off.
+    fn require(&self, trials: &mut Trials, ids: &[u64], limit: Duration) {
+        if self.room >= 2.0 * limit.as_secs_f64() {
+            trials.steps.iter_mut().for_each(|step| step.optional = !ids.contains(&step.id));
+        }
+    }
+
+    /// Returns the run with a trial of each of the `main` faults, and then drawn ones. The first round replaces those
+    /// of its classes.
     pub(super) fn covering_trials(
         &self,
         scenario: &Scenario,
@@ -222,6 +288,10 @@ impl Drawer<'_> {
         let mut brief = Supply::of(others.iter().filter(|step| !step.fault.brings_down()).cloned(), nodes);
         let mut trials = Trials::new(self.menu);
         let mut main_ids = Vec::new();
+        if classic.has_first_round {
+            main_ids = self.add_first_round(&mut trials, &scenario, classic, random);
+            first.retain(|step| trials.steps.iter().all(|it| it.fault.class() != step.fault.class()));
+        }
         for step in first {
             let step = self.with_length(step, nodes, Effect::Awaited, random);
             let step = self.outlasting_failover(step, classic);
@@ -230,14 +300,10 @@ impl Drawer<'_> {
             trials.add(vec![step], random);
             self.fill(&mut trials, &mut brief, Some(Effect::Ignored), until_ms, random);
         }
-        let needed_ms = trials.next_ms + trials.steps.iter().map(|step| self.delay_ms(step)).sum::<u64>();
-        let needed = needed_ms as f64 / 1000.0;
+        let needed = self.needed_seconds(&trials);
         // The runs at file operations crash a single node several times as often.
         let limit = time(if nodes == 1 { needed.min(self.room) } else { self.kept_load(needed) });
-        // The load then waits for the main faults, unless the end of the search would cut it off.
-        if self.room >= 2.0 * limit.as_secs_f64() {
-            trials.steps.iter_mut().for_each(|step| step.optional = !main_ids.contains(&step.id));
-        }
+        self.require(&mut trials, &main_ids, limit);
         Some(self.filled(&scenario, trials, Supply::of(others, nodes), limit, random))
     }
 
@@ -374,10 +440,18 @@ impl Drawer<'_> {
         if !step.fault.depends_on_primaries() || step.effect_within_ms.is_none() {
             return step;
         }
-        let waits_long = classic.awaits_failover && self.lacks_failover() && is_partition;
-        let effect_within_ms =
-            if waits_long { Some(ms(UNKNOWN_FAILOVER_WAIT)) } else { step.effect_within_ms };
+        let effect_within_ms = Some(self.failover_wait_ms(&step, classic));
         Step { for_ms: ms((failover / 2.0).clamp(0.5, 1.5)), effect_within_ms, ..step }
+    }
+
+    /// Returns how long a main fault waits for the others to take over.
+    fn failover_wait_ms(&self, step: &Step, classic: &Classic) -> u64 {
+        let isolates_primary =
+            step.fault.class() == FaultClass::Partition && step.fault.depends_on_primaries();
+        match classic.awaits_failover && self.lacks_failover() && isolates_primary {
+            true => ms(UNKNOWN_FAILOVER_WAIT),
+            false => ms(self.failover_seconds()) * EFFECT_PATIENCE,
+        }
     }
 }
 

@@ -33,7 +33,7 @@ use crate::faults::kinds::rolling::{Roll, RollingFault};
 use crate::faults::place::Request;
 use crate::faults::profile::Profile;
 use crate::faults::{
-    Fault, FaultClass, FaultSpec, NodeFaultSpec, Schedule, ScheduleOptions, Trigger, simulated,
+    Fault, FaultClass, FaultSpec, NodeFaultSpec, Schedule, ScheduleOptions, Step, Trigger, simulated,
 };
 pub(crate) use definitions::FaultDefinitions;
 use places::Places;
@@ -56,6 +56,7 @@ pub(super) struct FaultPlan {
     /// The specific kinds that must take effect, as `class:kind`.
     pub(super) kinds: Vec<String>,
     pub(super) schedule: Schedule,
+    pub(super) promised_round: Vec<Step>,
     pub(super) definitions: FaultDefinitions,
     /// One message for each requested fault that is unavailable.
     pub(super) impossible: Vec<String>,
@@ -215,6 +216,7 @@ fn without_faults(cluster: &ClusterInfo<'_>) -> FaultPlan {
         named_classes: Vec::new(),
         kinds: Vec::new(),
         schedule: Schedule::new(Vec::new()),
+        promised_round: Vec::new(),
         definitions: FaultDefinitions::default(),
         impossible: vec![format!("running without faults: with --{flag}, name them with --faults")],
         clients: cluster.clients,
@@ -253,6 +255,7 @@ fn replayed(
         named_classes: Vec::new(),
         kinds,
         schedule: Schedule::new(schedule.steps),
+        promised_round: Vec::new(),
         definitions,
         impossible,
         clients: cluster.clients,
@@ -406,8 +409,9 @@ fn drawn(
         unavailable.push(message);
         classes.retain(|class| name.split([':', '@']).next() != Some(class.name()));
     }
+    let mut promised_round = Vec::new();
     match is_profile {
-        true => first_round::prepend(&mut schedule, &classes, args, cluster, &places),
+        true => promised_round = first_round::prepend(&mut schedule, &classes, args, cluster, &places),
         false => first_round::idle_second_kills(&mut schedule, args, cluster, &places),
     }
     let adapts = is_profile && args.fault_interval.is_zero();
@@ -418,6 +422,7 @@ fn drawn(
         named_classes: Vec::new(),
         kinds,
         schedule,
+        promised_round,
         definitions,
         impossible: unavailable,
         timing,

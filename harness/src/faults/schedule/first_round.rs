@@ -175,7 +175,7 @@ impl RoundOptions {
     }
 
     /// Returns the steps of the round in their order, without ids and times.
-    fn draw(&self, seed: u64) -> Vec<Step> {
+    pub(crate) fn draw(&self, seed: u64) -> Vec<Step> {
         let mut steps = self.all_steps(seed, self.longest_ms());
         let main = steps.iter().filter(|step| step.first_round_rank <= Some(MAIN_RANK));
         if main.map(|step| self.cost_ms(step)).sum::<u64>() > self.budget_ms {

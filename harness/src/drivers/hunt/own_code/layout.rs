@@ -32,6 +32,10 @@ const MIN_LOAD: f64 = 10.0;
 const LATER_LOADS: f64 = 2.0;
 /// In seconds: the most load of a run that mostly waits. It has room for three outages in a row.
 const WAITING_LOAD: f64 = 60.0;
+/// The first round is planned for this many usual loads, which is a third of the budget.
+const LOADS_PER_ROUND: f64 = 2.0;
+/// In ms: the time for the recovery from each of its faults.
+const RECOVERY_IN_ROUND: u64 = 1500;
 const MAX_STEPS: usize = 500;
 /// In operations per second. A point needs one call, so more load only takes the time of other runs.
 const BUSY_RATES: [f64; 3] = [40.0, 20.0, 100.0];
@@ -86,11 +90,25 @@ impl<'a> Layout<'a> {
         layout
     }
 
-    /// The time of a start is not known yet, so the hunt ends this load itself.
     pub(super) fn of_first_run(seed: u64, drawer: &'a Drawer<'a>, spent: &'a Spent) -> Self {
-        let limit_ms = (drawer.longest * 1000.0) as u64;
         let usual = Layout::new(seed, 0, Pace::Busy, drawer, spent);
-        Layout { next_ms: FIRST_LEAD, expected_ms: FIRST_LEAD, limit_ms, ..usual }
+        Layout { next_ms: FIRST_LEAD, expected_ms: FIRST_LEAD, ..usual }
+    }
+
+    /// Adds the pairs that a default run begins with. Returns `false` if there are none.
+    pub(super) fn add_first_round(&mut self) -> bool {
+        let round = self.drawer.first_round(&self.scenario, LOADS_PER_ROUND * self.drawer.longest);
+        if round.is_empty() {
+            return false;
+        }
+        // The round has kept to its share of the budget.
+        self.limit_ms = (self.drawer.room * 1000.0) as u64;
+        for step in round {
+            let wait_ms = step.usual_end_ms() - step.at_ms - step.for_ms + RECOVERY_IN_ROUND;
+            // If the system is slower than that, the run leaves out the least revealing steps.
+            self.add(Step { optional: step.first_round_rank > Some(0), ..step }, wait_ms);
+        }
+        true
     }
 
     pub(super) fn use_workload(&mut self, at: usize) {

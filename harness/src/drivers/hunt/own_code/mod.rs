@@ -1,6 +1,6 @@
 //! The plan for a service or a client library, whose dependencies are not what is under test.
 //!
-//! Each run has one *theme*, and many trials of it. The themes take turns, so a short hunt has some of each.
+//! Each run has one *theme*, and many trials of it. After the first round of a default run, the themes take turns, so a short hunt has some of each.
 //!
 //! | module | contents |
 //! |---|---|
@@ -138,9 +138,13 @@ impl OwnCode {
         }
     }
 
-    /// Returns the run that measures the system. It has calls of any kind, since none is known yet.
+    /// Returns the run that measures the system. It has the first round of a default run. If the target promises none
+    /// of that, it has calls of any kind.
     pub(super) fn first(&mut self, seed: u64, drawer: &Drawer<'_>) -> Option<Drawn> {
         let mut layout = Layout::of_first_run(seed, drawer, &self.spent);
+        if layout.add_first_round() {
+            return layout.finish();
+        }
         at_calls::lay_out(&mut layout, &self.parts, &mut self.points, Action::Cut, Reach::Frequent);
         self.themes[0].1 += 1;
         layout.finish()

@@ -74,7 +74,7 @@ fn the_first_runs_have_every_outage_and_every_fault_at_each_call() {
 fn a_fault_at_any_call_counts_for_the_call_that_it_has_caught() {
     with_plan("", "", |_, drawer| {
         let mut plan = OwnCode::of(drawer.menu).unwrap();
-        let first = plan.first(1, drawer).unwrap();
+        let first = runs(&mut plan, drawer, Pace::Busy, 1).remove(0);
         let mut sample = Sample::default();
         let count = r#"[{"caller": "worker-1", "callee": "broker-1", "call": "BLPOP", "calls": 90, "connections": 3}]"#;
         sample.calls.network = serde_json::from_str(count).unwrap();

@@ -9,6 +9,7 @@ use crate::drivers::hunt::draw::{Drawer, Drawn};
 use crate::drivers::hunt::lanes::{Pace, Room};
 use crate::drivers::hunt::own_code::Turn;
 use crate::drivers::hunt::{CPU_SHARE, Hunter, shuffles, usage};
+use crate::faults::Step;
 
 /// A real run with less load is not worth its start, in seconds.
 const MIN_LOAD: f64 = 2.0;
@@ -93,7 +94,9 @@ impl Searcher<'_, '_> {
             return None;
         }
         if let Some(job) = self.queue.pop() {
-            return Some(self.begun(Pace::Busy, job));
+            // The first round of a service has a low rate, and must not delay the trials at its calls.
+            let is_light = job.1.scenario.steps().iter().any(Step::is_in_first_round);
+            return Some(self.begun(if is_light { Pace::Waiting } else { Pace::Busy }, job));
         }
         // No other run begins until the system has shown that it starts.
         if hunter.hunt.measured.is_none() && hunter.drawer().measures_before_trials() {

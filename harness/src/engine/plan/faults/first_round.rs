@@ -11,7 +11,7 @@ use crate::engine::flags::RunArgs;
 use crate::faults::choice::Choice;
 use crate::faults::runner::FIRST_ROUND_LIMIT;
 use crate::faults::schedule::first_round::{Kind, Part, RoundOptions};
-use crate::faults::{Fault, FaultClass, Schedule};
+use crate::faults::{Fault, FaultClass, Schedule, Step};
 
 /// The rest of the round's limit is for the waits that a plan cannot know.
 const BUDGET_SHARE: f64 = 0.9;
@@ -26,16 +26,16 @@ fn applies(args: &RunArgs, cluster: &ClusterInfo<'_>) -> bool {
     !backend.has_virtual_time() && !backend.is_shared() && !args.is_driven && !cluster.has_scenarios
 }
 
-/// Begins the default faults with a first round.
+/// Begins the default faults with a first round. Returns those of its steps that the target promises to survive.
 pub(super) fn prepend(
     schedule: &mut Schedule,
     classes: &[FaultClass],
     args: &RunArgs,
     cluster: &ClusterInfo<'_>,
     places: &Places<'_>,
-) {
+) -> Vec<Step> {
     let is_default = args.has_default_faults() && cluster.sequences.is_empty() && applies(args, cluster);
-    let Some(interval) = intervals(args).next().filter(|_| is_default) else { return };
+    let Some(interval) = intervals(args).next().filter(|_| is_default) else { return Vec::new() };
     let budget = match args.has_time_limit() {
         true => args.time_limit.mul_f64(SHARE_OF_GIVEN_LIMIT),
         false => FIRST_ROUND_LIMIT.mul_f64(BUDGET_SHARE),
@@ -60,6 +60,7 @@ pub(super) fn prepend(
         may_idle: may_idle(cluster),
     };
     *schedule = schedule.clone().with_first_round(&options, milliseconds(args.time_limit), cluster.seed);
+    options.draw(cluster.seed)
 }
 
 /// Of the kills that the user has named, lets the second one of each dependency meet idle connections.
