@@ -118,11 +118,12 @@ impl<'a> RunAttendant<'a> {
         }
     }
 
-    /// Returns whether a run may go on past the budget, to show whether the system recovers from its last faults.
+    /// Returns whether a run may go on past the search, to show whether the system recovers from its last faults.
     fn lets_finish(&mut self) -> bool {
-        let Some(mailbox) = self.mailbox.as_ref().filter(|_| self.deadline.awaits_recoveries()) else {
-            return false;
-        };
+        // Without its final reads, a run would have tried all its points in vain.
+        let has_points = self.scenario.steps().iter().any(|step| step.file_point().is_some());
+        let is_awaited = self.deadline.awaits_recoveries() || has_points && self.deadline.has_budget_left();
+        let Some(mailbox) = self.mailbox.as_ref().filter(|_| is_awaited) else { return false };
         let Some(due) = self.due else {
             self.due = Instant::now().checked_add(self.time_after_load());
             return mailbox.end_load().is_ok();

@@ -12,6 +12,8 @@ pub(super) struct Deadline<'a> {
     began: Instant,
     /// In ms since `began`. It is 0 once the result of no further run is needed.
     end_ms: AtomicU64,
+    /// When the budget ends, since `began`. The search can end earlier, to leave time for shrinking.
+    budget_end: Duration,
     has_failed: AtomicBool,
     /// By how much the first wait that outlasts the budget will do so.
     overrun: OnceLock<Duration>,
@@ -23,6 +25,7 @@ impl<'a> Deadline<'a> {
         let deadline = Deadline {
             began: hunter.began,
             end_ms: AtomicU64::default(),
+            budget_end: hunter.times.budget.saturating_sub(hunter.spent_before),
             has_failed: AtomicBool::default(),
             overrun: OnceLock::new(),
             user: hunter.interrupt,
@@ -59,6 +62,11 @@ impl<'a> Deadline<'a> {
     /// What a run has seen by the end of the budget counts. After `--first` or Ctrl-C, the user is waiting.
     pub(super) fn is_abandoned(&self) -> bool {
         self.user.is_raised() || self.end_ms.load(Relaxed) == 0
+    }
+
+    /// Returns whether a run that outlasts the search would take only time from shrinking.
+    pub(super) fn has_budget_left(&self) -> bool {
+        !self.is_abandoned() && self.began.elapsed() < self.budget_end
     }
 
     /// A hunt that may still pass must see each system recover.

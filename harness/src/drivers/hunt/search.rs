@@ -118,7 +118,7 @@ pub(super) fn search(hunter: &mut Hunter<'_>) -> Result<(), Stop> {
         };
         return perform(hunter, vec![(Purpose::Throughput, first)], true);
     }
-    let is_first = hunter.hunt.drawn <= MEASURING_RUNS;
+    let is_first = hunter.hunt.drawn <= MEASURING_RUNS + hunter.hunt.drawn_for_points;
     let drawer = hunter.drawer();
     // The first trial of a hunt waits for a slow failover itself.
     let slow = drawer.slow_failover(hunter.hunt.seed).filter(|_| is_first && !drawer.has_trials());

@@ -55,7 +55,10 @@ impl Searcher<'_, '_> {
     /// Returns whether a run may begin that gives points at file operations their first try.
     fn is_turn_of_points(&self) -> bool {
         let hunter = &*self.hunter;
-        if !self.draws || hunter.points.has_first_pass_running() || !self.awaits_points() {
+        // A cluster shows its files while it is measured. A single node has no failover, and a recording in its place.
+        let records_early = hunter.hunt.drawn_for_points == 0 && hunter.menu.plan().nodes.len() > 1;
+        let may_draw = self.queue.is_empty() && (self.draws || records_early && has_lane_for_points(hunter));
+        if !may_draw || hunter.points.has_first_pass_running() || !self.awaits_points() {
             return false;
         }
         match has_lane_for_points(hunter) {
@@ -107,12 +110,20 @@ impl Searcher<'_, '_> {
         }
         let measured = hunter.hunt.measured.unwrap_or_default();
         let room = if hunter.base.repeats_exactly() { f64::MAX } else { left - measured.overhead_seconds };
-        if !self.draws || room < MIN_LOAD || hunter.args.runs.is_some_and(|runs| hunter.hunt.drawn >= runs) {
+        if room < MIN_LOAD || hunter.args.runs.is_some_and(|runs| hunter.hunt.drawn >= runs) {
             return None;
         }
         let mut drawer = hunter.drawer();
         drawer.room = load_that_ends_in_time(room, &measured);
         drawer.longest = drawer.longest.min(drawer.room);
+        if let Some(drawn) = self.next_for_points(&drawer) {
+            self.had_first_pass = true;
+            return Some((Purpose::Search, drawn));
+        }
+        if !self.draws {
+            return None;
+        }
+        let hunter = &mut *self.hunter;
         let is_for_scenarios = hunter.menu.has_only_scenarios() || hunter.hunt.drawn % 2 == 1 && self.has_job;
         if hunter.menu.has_scenarios && is_for_scenarios {
             let seed = hunter.next_seed();
@@ -123,10 +134,6 @@ impl Searcher<'_, '_> {
             return self.next_for_own_code(self.open_lanes(), &drawer);
         }
         let classic = self.next_classic();
-        if let Some(drawn) = self.next_for_points(&drawer) {
-            self.had_first_pass = true;
-            return Some((Purpose::Search, drawn));
-        }
         // The servers come first: each workload, and the points at their files.
         let is_clients_turn = classic >= self.classics.len() && !self.awaits_points();
         let for_client = is_clients_turn.then(|| self.next_for_client(&drawer)).flatten();
