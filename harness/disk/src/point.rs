@@ -12,7 +12,7 @@ const MAX_CHARS: usize = 1000;
 /// Each `x` is a hexadecimal digit.
 const UUID: &[u8] = b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 /// Most libraries begin a temporary name like this, and draw at least so many characters.
-const TEMPORARY: &str = "tmp";
+pub(super) const TEMPORARY: &str = "tmp";
 const MIN_DRAWN: usize = 6;
 
 /// A kind of call that changes the disk.

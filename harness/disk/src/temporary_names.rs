@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use glob::Pattern;
 
-use super::point::glob_of;
+use super::point::{TEMPORARY, glob_of};
 
 /// This many names of one family are not fixed, unless they differ only in numbers.
 const MIN_NAMES: usize = 6;
@@ -88,8 +88,8 @@ impl Family {
         if self.patterns.len() >= MAX_PATTERNS || self.pattern_of(name).is_some() {
             return false;
         }
-        // A disk has seen the other names.
-        if glob != glob_of(name) {
+        // A disk has seen the other names, or this one is plainly random. Others may have a `_` that hides that.
+        if glob != glob_of(name) || glob.contains(&format!("{TEMPORARY}*")) {
             self.patterns.extend(Pattern::new(glob));
             return true;
         }

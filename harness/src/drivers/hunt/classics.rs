@@ -2,7 +2,6 @@
 
 use workloads::Capability;
 
-use super::draw::Drawer;
 use super::menu::Menu;
 use super::roles;
 use crate::faults::choice::{Choice, OWN_LENGTH, POWER_FAILURE, on_nodes};
@@ -73,10 +72,9 @@ pub(super) fn surest_workload(menu: &Menu) -> usize {
 }
 
 /// Gives every workload every main class of faults. A client program that only serves the test has its own runs later.
-pub(super) fn with_trials(drawer: &Drawer<'_>) -> Vec<Classic> {
-    let menu = drawer.menu;
+pub(super) fn with_trials(menu: &Menu, start_seconds: f64, has_first_round: bool) -> Vec<Classic> {
     let set = surest_workload(menu);
-    let mut all = vec![Classic { has_first_round: drawer.has_first_round(), ..Classic::covering(0) }];
+    let mut all = vec![Classic { has_first_round, ..Classic::covering(0) }];
     if set > 0 {
         all.push(Classic::covering(set));
     }
@@ -84,7 +82,7 @@ pub(super) fn with_trials(drawer: &Drawer<'_>) -> Vec<Classic> {
     all.extend(menu.own_faults().map(|fault| Classic::new(set, Some(fault.clone()))));
     let mut calm = Vec::new();
     for workload in 1..menu.workloads.len() {
-        match drawer.measured.start_seconds > SLOW_START {
+        match start_seconds > SLOW_START {
             true => calm.push(Classic::new(workload, None)),
             false => all.push(Classic::new(workload, None)),
         }
@@ -100,15 +98,14 @@ pub(super) fn with_trials(drawer: &Drawer<'_>) -> Vec<Classic> {
 }
 
 /// Returns a few runs with one fault at a time, and then each workload without faults.
-pub(super) fn of_one_fault(drawer: &Drawer<'_>) -> Vec<Classic> {
-    let menu = drawer.menu;
+pub(super) fn of_one_fault(menu: &Menu, has_first_round: bool) -> Vec<Classic> {
     let power_failure = on_nodes(FaultClass::Disk, Some(POWER_FAILURE), Some(NodeSelector::All));
     let crash_loop = on_nodes(FaultClass::CrashLoop, None, Some(NodeSelector::Majority));
     let set = surest_workload(menu);
     let promised =
         |workload, spec: &FaultSpec| Some(Classic::new(workload, Some(menu.promised_for(spec, OWN_LENGTH)?)));
     let mut all = Vec::new();
-    if drawer.has_first_round() {
+    if has_first_round {
         all.push(Classic::first_round(0));
     } else {
         all.extend(kills_of_roles(menu, set));

@@ -167,8 +167,8 @@ impl Drawer<'_> {
     /// Returns the runs that come before the drawn ones.
     pub(super) fn classics(&self) -> Vec<Classic> {
         match self.has_trials() {
-            true => classics::with_trials(self),
-            false => classics::of_one_fault(self),
+            true => classics::with_trials(self.menu, self.measured.start_seconds, self.has_first_round()),
+            false => classics::of_one_fault(self.menu, self.has_first_round()),
         }
     }
 

@@ -73,8 +73,15 @@ fn faults_come_first_if_a_start_is_slow() {
 
 #[test]
 fn flags_that_time_the_faults_rule_trials_out() {
-    for flags in ["-t 5s", "--fault-interval 1s", "--max-faults 1", "-f kill", "--backend simulated"] {
+    for (flags, has_first_round) in [
+        ("-t 5s", true),
+        ("--max-faults 1", true),
+        ("--fault-interval 1s", false),
+        ("-f kill", false),
+        ("--backend simulated", false),
+    ] {
         let runs = first_runs(&format!("raft-kv {flags}"), 1.0);
-        assert!(runs.iter().all(|run| run.scenario.steps().is_empty()), "{flags}");
+        assert_eq!(runs[0].scenario.steps().is_empty(), !has_first_round, "{flags}");
+        assert!(runs[1..].iter().all(|run| run.scenario.steps().is_empty()), "{flags}");
     }
 }
