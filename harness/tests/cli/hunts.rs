@@ -41,6 +41,11 @@ fn project(dir: &TestDir, code: &str, table: &str) -> PathBuf {
         fs::write(project.join(name), change(fs::read_to_string(project.join(name)).unwrap())).unwrap();
     };
     edit("store.py", &|text| format!("import json, os, sys\n{code}\n{text}"));
+    edit("target.toml", &|text| {
+        let promise = "[hunt]\nsurvives = [\"default\", \"kill=10s\"]\n";
+        assert!(text.contains(promise), "{text}");
+        text.replace(promise, "")
+    });
     edit("target.toml", &|text| format!("version = ['echo', 'Store version 7.1-beta']\n{text}\n{table}"));
     project
 }
