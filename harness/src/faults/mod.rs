@@ -41,6 +41,8 @@
 //! - **Mechanism, if no existing one injects a class.** A variant in `mechanism.rs`, the two arms that inject and
 //!   heal it in `runner.rs`, and its code in `runner/`. For a new task on a node, also
 //!   `harness/machines/src/nodes/{node,local}.rs` and `harness/src/engine/backend/simulated/node.rs`.
+//! - **Pair of the first round.** A row in `schedule/first_round/trials.rs`, and the table in
+//!   `docs/reference/faults.md`.
 //! - **Trigger.** `trigger.rs` and `runner/triggers.rs`. Say which faults cause its event in `schedule/draw.rs`,
 //!   and refuse the backends that cannot see it in `harness/src/engine/plan/faults/triggers.rs`. The compiler asks
 //!   for its words in `harness/src/drivers/failure_search/shrink/story.rs`.
