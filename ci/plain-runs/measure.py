@@ -2,7 +2,8 @@
 """Gives each system one plain run for each seed and binary: `run target.toml --seed SEED`.
 
 A flaw is found if the run fails and its results name the symptom. A correct system is accused by the exit codes 1
-and 3. The output has no title and no symptom, so the cases stay sealed. The exit code is 1 if a run had no verdict.
+and 3. The output has no title and no symptom, so the cases stay sealed. The exit code is 1 if a run had no verdict,
+or if a binary misses --floor.
 """
 
 from __future__ import annotations
@@ -67,6 +68,11 @@ def print_totals(binaries: list[Path], trials: list[Trial]) -> None:
         print(f"  {'all':12} {total(own)}")
 
 
+def has_failed(counts: Counter[str], floor: int | None) -> bool:
+    misses_floor = floor is not None and (counts["found"] < floor or counts["accused"] > 0)
+    return misses_floor or counts["error"] > 0
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="ci/plain-runs/measure.py", description=__doc__)
     parser.add_argument("binaries", type=Path, nargs="+", metavar="STORMGLASS")
@@ -74,6 +80,7 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=1, metavar="N", help="the number of runs at once (default: 1)")
     parser.add_argument("--only", nargs="+", default=[], metavar="NAME", help="cases, or globs such as `service-*`")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the runs there; their files reveal the flaws")
+    parser.add_argument("--floor", type=int, metavar="N", help="fail on fewer finds, or if a correct system is accused")
     options = parser.parse_args()
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
@@ -95,7 +102,8 @@ def main() -> int:
         keeps = options.keep is not None
         list(pool.map(lambda trial: perform(trial, options.binaries[trial.binary - 1], folder, keeps), trials))
     print_totals(options.binaries, trials)
-    return 1 if any(trial.outcome == "error" for trial in trials) else 0
+    counts = [Counter(trial.outcome for trial in trials if trial.binary == number) for number in numbers]
+    return 1 if any(has_failed(own, options.floor) for own in counts) else 0
 
 
 if __name__ == "__main__":

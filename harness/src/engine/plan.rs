@@ -16,6 +16,7 @@ mod limits;
 mod options;
 mod proxy;
 mod record;
+mod replayed_clients;
 mod resilience;
 mod scenarios;
 mod simulated;
@@ -314,6 +315,7 @@ impl Plan {
         let partitioned_clients =
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
         let mut warnings = contact.warnings;
+        warnings.extend(replayed_clients::warning(args, concurrency));
         warnings.extend(deployed.iter().flat_map(|deployed| deployed.options.differences()));
         let backend = match deployed {
             Some(deployed) => backend::of_containers(deployed.options, &fault_plan, &cluster),

@@ -141,6 +141,11 @@ impl Step {
         self.first_round_rank.is_some()
     }
 
+    /// Returns whether it is a partition whose links do not depend on the primary.
+    pub(crate) fn has_fixed_partition(&self) -> bool {
+        matches!(self.fault, Fault::Partition { grudge: Some(_), .. })
+    }
+
     /// Returns whether the step waits for every client and worker, even in a schedule from a file.
     pub(crate) fn always_awaits_parts(&self) -> bool {
         self.awaits_recovery || self.is_in_first_round()

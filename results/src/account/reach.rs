@@ -62,7 +62,7 @@ impl Reach {
                 Some(Overload::Timeouts) => "more had timeouts",
                 Some(Overload::RateLimit) => "a rate limit refused requests",
                 Some(Overload::Unavailable) => "more were turned away",
-                None => "too few quick answers came before the first fault",
+                None => "too few quick answers came at the start",
             };
             phrases.push(format!("only {}, because {reason}", counted(count.into(), "client")));
         }

@@ -61,6 +61,8 @@ pub(crate) struct Part {
 
 pub(crate) struct RoundOptions {
     pub(crate) parts: Vec<Part>,
+    /// The nodes that serve the clients.
+    pub(crate) serving: Vec<String>,
     /// The classes of the drawn faults.
     pub(crate) classes: Vec<FaultClass>,
     /// What the target promises to survive.
@@ -181,10 +183,17 @@ impl RoundOptions {
         if main.map(|step| self.cost_ms(step)).sum::<u64>() > self.budget_ms {
             steps = self.all_steps(seed, self.usual_ms());
         }
+        // The workload may not use a role, whose partition would then test nothing.
+        let may_cut_no_traffic = |step: &Step| {
+            let serves = |place: &Place| place.nodes.iter().any(|node| self.serving.contains(node));
+            step.has_fixed_partition() && !step.among.as_ref().is_some_and(serves)
+        };
         for class in &self.classes {
-            let is_default = |step: &&mut Step| step.fault.class() == *class && !step.full_length;
-            if let Some(best) = steps.iter_mut().filter(is_default).min_by_key(|step| step.first_round_rank) {
-                best.first_round_rank = Some(0);
+            let of_class = steps.iter_mut().filter(|step| step.fault.class() == *class && !step.full_length);
+            if let Some(surest) =
+                of_class.min_by_key(|step| (may_cut_no_traffic(step), step.first_round_rank))
+            {
+                surest.first_round_rank = Some(0);
             }
         }
         self.within_budget(steps)
@@ -357,6 +366,6 @@ impl RoundOptions {
 
 /// With two nodes, cutting off either is the same.
 fn is_repeated_partition(step: &Step, earlier: &[Step]) -> bool {
-    let is_fixed = matches!(step.fault, Fault::Partition { grudge: Some(_), .. });
-    is_fixed && earlier.iter().any(|other| other.fault == step.fault && other.after == step.after)
+    step.has_fixed_partition()
+        && earlier.iter().any(|other| other.fault == step.fault && other.after == step.after)
 }

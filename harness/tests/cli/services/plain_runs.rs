@@ -41,6 +41,18 @@ fn a_plain_run_finds_a_crash_that_needs_an_idle_connection() {
 }
 
 #[test]
+fn a_replay_says_that_the_run_of_its_schedule_had_more_clients() {
+    let dir = TestDir::new();
+    let line = "run raft-kv --backend simulated -n 3 -t 2s -r 50 --seed 1";
+    execute(&dir, &format!("{line} -f kill -c 10")).with_code(0);
+    let replay = execute(&dir, &format!("{line} --schedule runs/latest/schedule.json --out replays"));
+    assert_says(
+        &replay.with_code(0),
+        "had 10 clients, and this one has 6; to repeat that run, add --concurrency 10",
+    );
+}
+
+#[test]
 fn a_rate_limit_keeps_the_first_clients_and_the_summary_names_what_was_not_broken() {
     let Some(dir) = project() else { return };
     let line = "target.toml --opt habit=rate-limit -f kill@db -t 6s -r 200 --min-operations 300";
@@ -55,9 +67,5 @@ fn a_rate_limit_keeps_the_first_clients_and_the_summary_names_what_was_not_broke
 fn a_single_server_gets_its_pause_outside_its_kills() {
     let dir = TestDir::new();
     let explore = "explore raft-kv -n 1 -f kill,pause -t 10s -r 30 --seed 1 --seeds 100";
-    execute(&dir, explore).with_code(0);
-    for seed in [2, 9, 38] {
-        let line = format!("run raft-kv --backend simulated -n 1 -f kill,pause -t 10s -r 30 --seed {seed}");
-        execute(&dir, &line).with_code(0);
-    }
+    assert_says(&execute(&dir, explore).with_code(0), "100 valid, 0 unknown");
 }

@@ -83,7 +83,9 @@ impl FullSummary<'_> {
     pub(super) fn fault_name(&self, class: &str) -> String {
         let faults = self.overview.faults.iter().filter(|fault| fault.class == class);
         let places = distinct(faults.clone().filter_map(|fault| fault.place.as_deref()));
-        let places = if places.is_empty() { String::new() } else { format!(" at {}", places.join(", ")) };
+        // The count beside the name also has the faults without a named place.
+        let are_all_placed = !places.is_empty() && faults.clone().all(|fault| fault.place.is_some());
+        let places = if are_all_placed { format!(" at {}", places.join(", ")) } else { String::new() };
         let mut kinds: Vec<&str> = faults.filter_map(|fault| fault.kind.as_deref()).collect();
         kinds.sort_unstable();
         kinds.dedup();

@@ -1,6 +1,7 @@
 //! The plan for a service or a client library, whose dependencies are not what is under test.
 //!
-//! Each run has one *theme*, and many trials of it. After the first round of a default run, the themes take turns, so a short hunt has some of each.
+//! Each run has one *theme*, and many trials of it. After the first round of a default run, the themes take
+//! turns, so a short hunt has some of each.
 //!
 //! | module | contents |
 //! |---|---|

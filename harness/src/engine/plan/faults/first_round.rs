@@ -45,6 +45,7 @@ pub(super) fn prepend(
         |of: fn(&Limit) -> Option<f64>| cluster.limits.iter().filter_map(of).map(|ms| ms as u64).min();
     let options = RoundOptions {
         parts: parts(args, cluster, places),
+        serving: serving(cluster).to_vec(),
         classes: classes.to_vec(),
         // A hunt reports an entry that is not valid.
         promises: survives.iter().flat_map(|entry| Choice::expand(entry)).flatten().collect(),
@@ -130,14 +131,17 @@ fn parts(args: &RunArgs, cluster: &ClusterInfo<'_>, places: &Places<'_>) -> Vec<
     parts
 }
 
+fn serving<'a>(cluster: &ClusterInfo<'a>) -> &'a [String] {
+    let count = cluster.target.serving_nodes(cluster.nodes.len());
+    &cluster.nodes[..count.min(cluster.nodes.len())]
+}
+
 fn kind_of(role: &Role, cluster: &ClusterInfo<'_>) -> Kind {
-    let serving =
-        &cluster.nodes[..cluster.target.serving_nodes(cluster.nodes.len()).min(cluster.nodes.len())];
     // Every container counts as ready, so that says nothing about its callers.
     let listens = role.has_readiness && !cluster.backend().is_attached();
     if !role.is_own {
         if has_own_code(cluster) { Kind::Dependency } else { Kind::Servers }
-    } else if serving.iter().any(|node| role.has(node)) {
+    } else if serving(cluster).iter().any(|node| role.has(node)) {
         Kind::Entrance
     } else if listens {
         Kind::OwnDependency

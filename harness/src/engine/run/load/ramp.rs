@@ -15,14 +15,27 @@ const MAX_WAIT: Duration = Duration::from_secs(4);
 /// An answer is quick within this part of the timeout. Twice as many clients then still meet none, and the requests
 /// that pile up during a pause drain afterwards.
 const QUICK_DIVISOR: u64 = 4;
+/// The previous number may be the limit itself, and would leave no connection for the probes of the harness.
+const STEPS_FROM_LIMIT: usize = 2;
+/// An added client is turned away once it has had so many failures and no success.
+const MAX_FAILURES: u32 = 5;
 
 #[derive(Clone, Copy, Default)]
 struct Client {
-    invoked_at: u64,
-    /// Whether its latest answer was quick, and came for a request to the current number of clients.
-    is_served: bool,
+    /// When it sent the request that has no answer yet.
+    invoked_at: Option<u64>,
+    has_succeeded: bool,
     /// It leaves only when it has released them.
     locks: u32,
+    answers: Answers,
+}
+
+/// What a client has got for its requests to the current number of clients.
+#[derive(Clone, Copy, Default)]
+struct Answers {
+    is_latest_quick: bool,
+    has_success: bool,
+    failures: u32,
 }
 
 pub(in crate::engine::run) struct Ramp {
@@ -85,7 +98,11 @@ impl Ramp {
     /// Fixes the number of clients at one that the system has served.
     pub(super) fn end(&mut self) {
         if !self.is_settled && self.levels.len() > 1 {
-            self.levels.pop();
+            // A client that has asked in vain may have met a limit, although it has had no timeout yet.
+            let has_asked = |client: &Client| client.invoked_at.is_some() || client.answers.failures > 0;
+            let is_left_out = |at: usize| has_asked(&self.clients[at]) && self.lacks_success(at);
+            let may_be_at_limit = (0..self.count() as usize).any(is_left_out);
+            self.go_back(if may_be_at_limit { STEPS_FROM_LIMIT } else { 1 });
         }
         self.is_settled = true;
         self.is_over = true;
@@ -99,33 +116,50 @@ impl Ramp {
     pub(super) fn note(&mut self, thread: u32, event: &Event) {
         let client = &mut self.clients[thread as usize];
         match (event.event_type, event.f.as_str()) {
-            (EventType::Invoke, _) => return client.invoked_at = event.time,
+            (EventType::Invoke, _) => return client.invoked_at = Some(event.time),
             (EventType::Ok, "acquire") => client.locks += 1,
             (EventType::Info, _) => client.locks = 0,
             (_, "release") => client.locks = client.locks.saturating_sub(1),
             _ => {}
         }
+        let has_failed = is_refusal(event);
+        client.has_succeeded |= !has_failed;
         // An earlier request met another number of clients.
-        if self.is_over || client.invoked_at < self.changed_at {
-            return;
-        }
-        let latency = event.time.saturating_sub(client.invoked_at);
-        client.is_served = latency <= self.timeout / QUICK_DIVISOR;
-        match overload_in(event, latency, self.timeout).filter(|_| is_refusal(event)) {
-            Some(Overload::Unavailable) if self.levels.len() == 1 || self.is_often_unavailable => {
-                self.is_often_unavailable = true;
+        let invoked_at = client.invoked_at.take().filter(|time| *time >= self.changed_at);
+        let Some(invoked_at) = invoked_at.filter(|_| !self.is_over) else { return };
+        let latency = event.time.saturating_sub(invoked_at);
+        client.answers.is_latest_quick = latency <= self.timeout / QUICK_DIVISOR;
+        client.answers.has_success |= !has_failed;
+        client.answers.failures += u32::from(has_failed);
+        let is_turned_away = client.answers.failures >= MAX_FAILURES && self.lacks_success(thread as usize);
+        let has_added = self.levels.len() > 1;
+        match has_failed.then(|| overload_in(event, latency, self.timeout)).flatten() {
+            Some(Overload::RateLimit) => self.retreat(Overload::RateLimit, event.time),
+            // The first clients can meet a system that is still starting.
+            Some(Overload::Timeouts) if has_added => self.retreat(Overload::Timeouts, event.time),
+            Some(Overload::Unavailable) if has_added && !self.is_often_unavailable => {
+                self.retreat(Overload::Unavailable, event.time);
+            }
+            _ if has_added && is_turned_away => self.retreat(Overload::Unavailable, event.time),
+            overload => {
+                self.is_often_unavailable |= overload == Some(Overload::Unavailable);
                 self.advance(event.time);
             }
-            // The system may still be starting.
-            Some(Overload::Timeouts) if self.levels.len() == 1 => {}
-            Some(overload) => self.retreat(overload, event.time),
-            None => self.advance(event.time),
         }
+    }
+
+    /// Returns whether the client has had no success at the current number, although its node is no standby.
+    fn lacks_success(&self, thread: usize) -> bool {
+        // The first clients are a multiple of the nodes, so this one has the same home node.
+        let peer = &self.clients[thread % self.levels[0] as usize];
+        peer.has_succeeded && !self.clients[thread].answers.has_success
     }
 
     fn advance(&mut self, now: u64) {
         let count = self.count();
-        if self.is_settled || !self.clients[..count as usize].iter().all(|client| client.is_served) {
+        let is_served = |at: usize| self.clients[at].answers.is_latest_quick && !self.lacks_success(at);
+        let has_success = self.clients.iter().any(|client| client.answers.has_success);
+        if self.is_settled || !has_success || !(0..count as usize).all(is_served) {
             return;
         }
         let most = self.clients.len() as u32;
@@ -139,16 +173,19 @@ impl Ramp {
 
     fn retreat(&mut self, overload: Overload, now: u64) {
         // A rate limit refuses only once its burst is used up, so the earlier numbers have proved nothing.
-        let kept = if overload == Overload::RateLimit { 1 } else { self.levels.len() - 1 };
-        self.levels.truncate(kept);
+        self.go_back(if overload == Overload::RateLimit { self.levels.len() } else { STEPS_FROM_LIMIT });
         self.overload = Some(overload);
         self.is_settled = true;
         self.begin_level(now);
     }
 
+    fn go_back(&mut self, steps: usize) {
+        self.levels.truncate(self.levels.len().saturating_sub(steps).max(1));
+    }
+
     fn begin_level(&mut self, now: u64) {
         self.changed_at = now;
-        self.clients.iter_mut().for_each(|client| client.is_served = false);
+        self.clients.iter_mut().for_each(|client| client.answers = Answers::default());
     }
 }
 
@@ -161,44 +198,65 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// Lets all clients ask in rounds. `answer` gives the latency in ms and the error, for a number of clients and a time.
-    fn outcome(answer: impl Fn(u32, u64) -> (u64, Option<&'static str>)) -> (u32, Option<Overload>) {
+    /// The latency in ms, and the error.
+    type Answer = (u64, Option<&'static str>);
+
+    /// Lets all clients ask in rounds. `answer` gets the thread, the number of clients and the time in ms.
+    fn outcome(answer: impl Fn(u32, u32, u64) -> Answer) -> (u32, Option<Overload>) {
         let mut ramp = Ramp::new(2, 10, Duration::from_secs(2), Duration::from_secs(30), 0);
+        let end = ramp.ends_at().unwrap();
+        let event = |time, event_type| Event::new(time, Process::NEMESIS, event_type, "read", Value::Nil);
         let mut now = 0;
-        while ramp.ends_at().is_some_and(|end| now < end) {
+        while now < end {
             let count = ramp.count();
-            let (latency_ms, error) = answer(count, now / MS);
-            let event = |time, event_type| Event::new(time, Process::NEMESIS, event_type, "read", Value::Nil);
-            (0..count).for_each(|thread| ramp.note(thread, &event(now, EventType::Invoke)));
-            now += latency_ms * MS;
-            let mut completion = event(now, if error.is_some() { EventType::Fail } else { EventType::Ok });
-            completion.extra = error.map(|text| ErrorCause::Unserved.error(text).into_fields());
-            (0..count).for_each(|thread| ramp.note(thread, &completion));
+            let began = now;
+            (0..count).for_each(|thread| ramp.note(thread, &event(began, EventType::Invoke)));
+            for thread in 0..count {
+                let (latency_ms, error) = answer(thread, count, began / MS);
+                now = now.max(began + latency_ms * MS);
+                let mut completion =
+                    event(now, if error.is_some() { EventType::Fail } else { EventType::Ok });
+                completion.extra = error.map(|text| ErrorCause::Unserved.error(text).into_fields());
+                if now < end {
+                    ramp.note(thread, &completion);
+                }
+            }
         }
         ramp.end();
         (ramp.count(), ramp.outcome().stopped_by)
     }
 
     #[test]
-    fn a_system_gets_as_many_clients_as_it_serves() {
-        assert_eq!(outcome(|_, _| (5, None)), (10, None));
-        // One request at a time, of 100 or 300 ms.
-        assert_eq!(outcome(|count, _| (100 * u64::from(count), None)), (4, None));
-        assert_eq!(outcome(|count, _| (300 * u64::from(count), None)), (2, None));
-        let has_four_threads = |count, _| if count > 4 { (2000, Some("timeout")) } else { (5, None) };
-        assert_eq!(outcome(has_four_threads), (4, Some(Overload::Timeouts)));
-        let sheds_load = |count, _| (5, (count > 8).then_some("HTTP 503"));
-        assert_eq!(outcome(sheds_load), (8, Some(Overload::Unavailable)));
+    fn a_system_gets_as_many_clients_as_it_answers_quickly() {
+        assert_eq!(outcome(|_, _, _| (5, None)), (10, None));
+        // One request at a time, of 70 or 300 ms.
+        assert_eq!(outcome(|_, count, _| (70 * u64::from(count), None)), (4, None));
+        assert_eq!(outcome(|_, count, _| (300 * u64::from(count), None)), (2, None));
+    }
+
+    #[test]
+    fn the_clients_stay_well_below_a_limit_whatever_its_error() {
+        let with_limit =
+            |limit, beyond| outcome(|thread, _, _| if thread < limit { (5, None) } else { beyond });
+        assert_eq!(with_limit(8, (2000, Some("timeout"))), (4, Some(Overload::Timeouts)));
+        assert_eq!(with_limit(4, (2000, Some("timeout"))), (2, Some(Overload::Timeouts)));
+        assert_eq!(with_limit(8, (9000, Some("timeout"))), (4, None));
+        for error in ["HTTP 503", "HTTP 500", "sorry, too many clients already"] {
+            assert_eq!(with_limit(5, (5, Some(error))), (2, Some(Overload::Unavailable)), "{error}");
+        }
     }
 
     #[test]
     fn a_rate_limit_takes_all_further_clients_away_even_after_its_burst() {
-        assert_eq!(outcome(|_, ms| (5, (ms > 900).then_some("HTTP 429"))), (2, Some(Overload::RateLimit)));
+        let limited = outcome(|_, _, ms| (5, (ms > 900).then_some("HTTP 429")));
+        assert_eq!(limited, (2, Some(Overload::RateLimit)));
     }
 
     #[test]
     fn errors_that_the_first_clients_have_too_stop_nothing() {
-        assert_eq!(outcome(|_, ms| (5, (ms % 10 == 0).then_some("HTTP 503"))), (10, None));
-        assert_eq!(outcome(|_, ms| if ms == 0 { (2000, Some("timeout")) } else { (5, None) }), (10, None));
+        assert_eq!(outcome(|_, _, ms| (5, (ms % 10 == 0).then_some("HTTP 503"))), (10, None));
+        assert_eq!(outcome(|_, _, ms| if ms == 0 { (2000, Some("timeout")) } else { (5, None) }), (10, None));
+        let has_standby = outcome(|thread, _, _| (5, (thread % 2 == 1).then_some("not the leader")));
+        assert_eq!(has_standby, (10, None));
     }
 }

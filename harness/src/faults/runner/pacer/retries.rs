@@ -9,7 +9,8 @@ pub(super) const MAX_SECOND_TRIES: usize = 2;
 impl Pacer {
     /// Plans a skipped step once more: one of the first round at once, and any other if its fault would be missing.
     pub(super) fn try_again(&mut self, step: Step) {
-        if step.is_in_first_round() && !self.is_redrawn(&step) {
+        // Links that had no traffic while the step ran alone will have none at the next try.
+        if step.is_in_first_round() && !self.is_redrawn(&step) && !step.has_fixed_partition() {
             // If no job has begun in all that time, none may come.
             self.pending.push_front(Step { id: self.unused_id, after: None, ..step });
             return self.count_redrawn();

@@ -77,6 +77,9 @@ fn a_given_limit_keeps_the_most_revealing_faults_and_every_class() {
     for node in ["db-1", "cache-1", "api-1"] {
         assert!(steps.iter().any(|step| kills(step, node)), "{node}: {steps:?}");
     }
+    // The workload may use no other role, and only a partition that meets traffic counts.
+    let is_of_api = |step: &&Step| step.among.as_ref().is_some_and(|place| place.nodes == ["api-1"]);
+    assert!(steps.iter().copied().filter(is_of_api).any(Step::has_fixed_partition), "{steps:?}");
     assert_eq!(service("", "-t 30s").usual_load().as_secs(), 30);
 }
 
