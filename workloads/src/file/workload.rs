@@ -167,7 +167,9 @@ impl FileWorkload {
     pub fn assigns_clients(&self) -> bool {
         let assigns = |phase: Phase| {
             self.run.file.steps(phase).iter().any(|step| {
-                let is_for_each = step.each.is_some() && !matches!(phase, Phase::Final);
+                // With more clients, a final step for each of them might not end in time.
+                let is_once_per_node = phase == Phase::Final && step.clients == Clients::OnePerNode;
+                let is_for_each = step.each.is_some() && !is_once_per_node;
                 is_for_each || !matches!(step.clients, Clients::All | Clients::OnePerNode)
             })
         };

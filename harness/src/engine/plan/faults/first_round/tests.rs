@@ -150,3 +150,19 @@ fn only_our_own_real_servers_get_further_clients_and_only_without_flags() {
     }
     assert_eq!(clients(Plan::of_line("redis --endpoint localhost:1")), (2, 2));
 }
+
+#[test]
+fn a_workload_file_gets_no_further_clients_if_each_of_them_has_work_of_its_own() {
+    let read = "f = 'read', value = ['k', '$null']";
+    let write = "f = 'write', value = ['k', '$unique']";
+    for (phases, expected) in [
+        (format!("load = [{{ {write} }}]\nfinal = [{{ {read} }}]"), 10),
+        (format!("load = [{{ {write} }}]\nfinal = [{{ {read}, clients = 'all' }}]"), 2),
+        (format!("load = [{{ {write}, each = 'client' }}, {{ {read} }}]"), 2),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("reads.toml");
+        std::fs::write(&file, format!("check = {{ model = 'per-key-register' }}\n{phases}")).unwrap();
+        assert_eq!(service("", &format!("-w {}", file.display())).concurrency, expected, "{phases}");
+    }
+}
