@@ -179,10 +179,7 @@ impl Protocol for Configured {
     }
 
     async fn census(&self, address: &str) -> Result<Option<Box<dyn Census>>, ClientError> {
-        // The connections to a pooler are not those of the server.
-        if self.is_pooled {
-            return Ok(None);
-        }
+        // Every container counts as pooled, so that is no reason to skip this. A pooler shows its server's figures.
         Ok(Some(Box::new(self.postgres.dial(address).await?)))
     }
 
