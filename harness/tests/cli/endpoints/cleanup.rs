@@ -243,7 +243,11 @@ fn leftover_keys_are_reported_with_their_cause_and_a_working_command() {
         let args = warning.split_once(" clean ").unwrap().1;
         assert!(clean(args).with_code(254).stderr.contains("WRONGPASS"));
         dir.file("password", "new");
-        assert!(clean(args).with_code(0).stdout.contains("keys: removed"));
+        // The first writes may all have gone to one key.
+        let left = keys(&redis).split(' ').filter(|key| !key.ends_with("stormglass-runs")).count();
+        let removed = format!(": {left} {}: removed", if left == 1 { "key" } else { "keys" });
+        let stdout = clean(args).with_code(0).stdout;
+        assert!(stdout.contains(&removed), "{removed} is not in {stdout}");
         assert_eq!(keys(&redis), "");
     }
 }
