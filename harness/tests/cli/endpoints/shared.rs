@@ -144,6 +144,7 @@ fn renamed_and_forbidden_commands_are_announced() {
         ("DEL UNLINK", "+@all", "set", "will not be able to remove its keys"),
         ("", "+@read +@write +ping +role +eval", "append", "the workload needs MULTI, EXEC"),
         ("", "+@all -@dangerous", "set", "cannot read the headroom"),
+        ("", "+@all -@dangerous", "set", "cannot read the connection limit"),
         ("", "+@all -@hash", "set", "will need the run's directory"),
     ] {
         let args: Vec<_> =

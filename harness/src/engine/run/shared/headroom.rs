@@ -155,8 +155,8 @@ impl Headroom {
         }
     }
 
-    /// Measures every server before the first write. Returns a warning, or the reason for a refusal.
-    pub(super) async fn admit(&self) -> Result<Option<String>, String> {
+    /// Measures every server before the first write. Returns the warnings, or the reason for a refusal.
+    pub(super) async fn admit(&self) -> Result<Vec<String>, String> {
         let uncounted = match &self.occupancy {
             Some(occupancy) => occupancy.admit().await.map_err(|shortage| shortage.to_string())?,
             None => None,
@@ -194,7 +194,7 @@ impl Headroom {
         let unreadable = unreadable.map(|what| {
             format!("cannot read the headroom of {what}, so the run cannot stop before a server is full or evicts keys")
         });
-        Ok(unreadable.or(uncounted))
+        Ok(unreadable.into_iter().chain(uncounted).collect())
     }
 
     /// Any failover makes a replica's limit apply to the run's data. The replicas of a cache are always full, and one
