@@ -33,7 +33,7 @@ pub use crate::judgement::rules::room::Damage;
 pub use crate::judgement::rules::unfinished::unless_temporary;
 pub use crate::judgement::rules::unfit_answers::repeated_warning;
 pub use crate::judgement::rules::user_tests::failed_tests;
-pub use crate::judgement::service::overload::overload_in;
+pub use crate::judgement::service::overload::{overload_in, sheds_load};
 pub use crate::judgement::service::shares::Shares;
 pub use crate::judgement::service_level::ServiceLevel;
 pub use crate::judgement::tested::{Operations, Purpose, Tested};

@@ -93,6 +93,9 @@ pub struct ClientsSeen {
     /// A lower rate, at which every request was answered afterwards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served_at_rate: Option<f64>,
+    /// The number of first clients, if the system shed the load of further ones, and served these only after the limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub served_after_shedding: Option<u32>,
     /// The calls of kept library objects that had not returned.
     pub open_calls: Vec<OpenCall>,
 }

@@ -42,7 +42,7 @@ const PAST_THE_LIMIT: Duration = Duration::from_secs(1);
 /// Bounds the rounds of asking if the workload has no more operations.
 const MAX_ROUNDS: usize = 5;
 
-/// A part with too few requests is asked for up to so many further limits.
+/// A part with too few requests, or a system that sheds load, is asked for up to so many further limits.
 const MAX_EXTENSIONS: usize = 3;
 /// The requests at a lower rate. A broken system fails in an early batch.
 const SLOW_BATCHES: [u64; 3] = [4, 10, 26];
@@ -153,6 +153,7 @@ impl Healed<'_> {
         let clients = until_serving.waiting();
         let began = self.recorder.now();
         let mut is_read_only = false;
+        let mut served_after_shedding = None;
         if clients > 0 {
             let limit = self.plan.recovery_limit;
             self.run_for(limit, load, &mut until_serving, blocking.clone()).await?;
@@ -166,6 +167,11 @@ impl Healed<'_> {
                 && let Some(limit) = load.longer_wait(self.patience, Awaited::Recovery, self.interrupt).await
             {
                 self.run_for(limit, load, &mut until_serving, blocking.clone()).await?;
+                is_read_only = self.end_wait(&mut until_serving, began);
+            }
+            if until_serving.refused() == clients && !is_hopeless && load.may_have_overloaded() {
+                served_after_shedding =
+                    self.outlast_shedding(load, &mut until_serving, blocking.clone()).await?;
                 is_read_only = self.end_wait(&mut until_serving, began);
             }
         }
@@ -193,12 +199,18 @@ impl Healed<'_> {
             unserved: until_serving.refused(),
             unasked: until_serving.never_asked(),
             refuses_changes: is_read_only,
+            served_after_shedding,
             down,
             ..ClientsSeen::default()
         };
         let are_served = seen.are_served();
         let mut faults = NemesisLog::default();
-        if are_served && self.recorder.shares(|_| ()).is_some() && self.runner.parts.failure().is_none() {
+        let has_shares = self.recorder.shares(|_| ()).is_some();
+        if are_served
+            && has_shares
+            && served_after_shedding.is_none()
+            && self.runner.parts.failure().is_none()
+        {
             let claims =
                 Claims { plan: self.plan, recorder: self.recorder, programs: self.programs, exempt: lost };
             let spent = Duration::from_nanos(now.saturating_sub(began));
@@ -216,6 +228,23 @@ impl Healed<'_> {
         let wait = RecoveryWait { seconds: Some(self.seconds_since(began)), awaited: Sought::Clients(seen) };
         record_event(self.recorder, &wait.into_event(&faults));
         Ok(are_served)
+    }
+
+    /// Goes on with the first clients alone, and returns their number if the system serves them in the end.
+    async fn outlast_shedding(
+        &self,
+        load: &mut Load,
+        until_serving: &mut UntilServing<impl Generator>,
+        blocking: Option<SharedLoad>,
+    ) -> Result<Option<u32>, ExecuteError> {
+        let count = self.plan.first_clients;
+        let limit = self.plan.recovery_limit.saturating_mul(MAX_EXTENSIONS as u32);
+        self.progress
+            .println(&format!("the system sheds load; waiting up to {limit:?} more, with {count} clients"));
+        load.use_clients(count);
+        until_serving.keep_first(count);
+        self.run_for(limit, load, until_serving, blocking).await?;
+        Ok(until_serving.served_at().map(|_| count))
     }
 
     /// Asks while a claim is open, and puts what the parts have shown into `seen`. Returns the faults that may

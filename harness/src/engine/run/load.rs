@@ -4,6 +4,7 @@
 //! the generator sees events in history order.
 
 mod answers;
+mod crowding;
 mod further;
 mod growth;
 mod ramp;
@@ -28,6 +29,7 @@ use crate::engine::patience::Patience;
 use crate::faults::runner::parts::Parts;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
+use crowding::Crowding;
 pub(super) use further::FurtherRequests;
 use growth::Growth;
 pub(super) use ramp::Ramp;
@@ -80,6 +82,8 @@ pub struct Load {
     /// So many of the first threads take part.
     clients: u32,
     growth: Option<Growth>,
+    /// `None` unless the load may get further clients.
+    crowding: Option<Crowding>,
     free: VecDeque<Thread>,
     /// The threads that pause after a refusal, each after the time at which it becomes free.
     paused: BTreeSet<(u64, Thread)>,
@@ -141,6 +145,7 @@ impl Load {
             generations: vec![0; threads.len()],
             clients: options.concurrency,
             growth: None,
+            crowding: None,
             threads,
             options,
             recorder,
@@ -320,6 +325,9 @@ impl Load {
 
     fn note_work(&mut self, thread: u32, event: &Event) {
         self.note_growth(thread, event);
+        if let Some(crowding) = &mut self.crowding {
+            crowding.note(thread, event);
+        }
         if let Some(further) = &mut self.further {
             further.note(thread, event);
         }

@@ -89,6 +89,11 @@ impl<G: Generator> UntilServing<G> {
         UntilServing { changes: Some(changes), ..self }
     }
 
+    /// Waits no longer for the threads beyond the first `count`.
+    pub(super) fn keep_first(&mut self, count: u32) {
+        self.waiting.retain(|thread| matches!(thread, Thread::Client(number) if *number < count));
+    }
+
     /// Returns whether the system refused changes at `time` or later, and has accepted none since.
     pub(super) fn is_read_only_since(&self, time: u64) -> bool {
         self.changes.is_some_and(|changes| changes.are_refused_since(time))

@@ -6,6 +6,7 @@ use checkers::Event;
 use workloads::Thread;
 
 use super::Load;
+use super::crowding::Crowding;
 use super::ramp::Ramp;
 use crate::faults::runner::{LoadStatus, record_event};
 
@@ -23,6 +24,12 @@ impl Load {
         self.clients = count;
         self.threads.truncate(count as usize);
         self.free.retain(|thread| self.threads.contains(thread));
+        self.paused.retain(|(_, thread)| self.threads.contains(thread));
+    }
+
+    /// Returns whether the system refuses requests because of an overload that the added clients may have caused.
+    pub(in crate::engine::run) fn may_have_overloaded(&self) -> bool {
+        self.crowding.as_ref().is_some_and(Crowding::explains_refusals)
     }
 
     /// Returns the number of clients that take part.
@@ -34,6 +41,7 @@ impl Load {
     pub(in crate::engine::run) fn grow(&mut self, ramp: Ramp, status: &Arc<LoadStatus>) {
         // A generator may look at the threads only once.
         self.threads = (0..self.options.concurrency).map(Thread::Client).collect();
+        self.crowding = Some(Crowding::new(ramp.count(), self.options.concurrency));
         status.await_clients(true);
         self.growth = Some(Growth { ramp, status: Arc::clone(status), recorded: None });
     }

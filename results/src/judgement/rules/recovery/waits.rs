@@ -88,6 +88,13 @@ impl ClientsSeen {
 
     /// Returns what speaks against a recovery, although every client was served.
     fn doubt(&self, log: &NemesisLog) -> Option<(Option<bool>, String)> {
+        if let Some(count) = self.served_after_shedding {
+            let reason = format!(
+                "the system refused requests until after the recovery limit, and then served again. The clients that \
+                 the run added may have overloaded it; run it with `--concurrency {count}` to see whether they did"
+            );
+            return Some((None, reason));
+        }
         let part = parts::worst(self.parts.as_deref().unwrap_or_default());
         let is_broken = part.is_some_and(|part| part.standing() == Standing::Broken);
         // The data of a damaged server may be missing for good.

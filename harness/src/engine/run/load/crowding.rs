@@ -1,0 +1,92 @@
+//! Notices a system that has begun to shed load while the added clients had requests under way.
+//!
+//! Such a system may refuse everything for a minute, although it would have served the first clients throughout.
+
+use checkers::{Event, EventType};
+use results::internal::sheds_load;
+use targets::clients::backoff::is_refusal;
+
+/// The first refusal since the system last served.
+struct Onset {
+    time: u64,
+    /// Whether more requests were under way than the first clients could have sent.
+    was_crowded: bool,
+}
+
+pub(super) struct Crowding {
+    first_clients: usize,
+    /// When each thread sent the request that has no answer yet.
+    invoked_at: Vec<Option<u64>>,
+    onset: Option<Onset>,
+    is_latest_shed: bool,
+}
+
+impl Crowding {
+    pub(super) fn new(first_clients: u32, most_clients: u32) -> Self {
+        Crowding {
+            first_clients: first_clients as usize,
+            invoked_at: vec![None; most_clients as usize],
+            onset: None,
+            is_latest_shed: false,
+        }
+    }
+
+    /// Takes each event of a client thread.
+    pub(super) fn note(&mut self, thread: u32, event: &Event) {
+        if event.event_type == EventType::Invoke {
+            self.invoked_at[thread as usize] = Some(event.time);
+            return;
+        }
+        let has_failed = is_refusal(event);
+        self.is_latest_shed = has_failed && sheds_load(event);
+        if self.is_latest_shed && self.onset.is_none() {
+            let was_crowded = self.invoked_at.iter().flatten().count() > self.first_clients;
+            self.onset = Some(Onset { time: event.time, was_crowded });
+        }
+        let invoked_at = self.invoked_at[thread as usize].take();
+        // The requests that it had admitted before the onset still succeed.
+        self.onset.take_if(|onset| !has_failed && invoked_at > Some(onset.time));
+    }
+
+    /// Returns whether the system still sheds load, and began to do so in a crowd.
+    pub(super) fn explains_refusals(&self) -> bool {
+        self.is_latest_shed && self.onset.as_ref().is_some_and(|onset| onset.was_crowded)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use checkers::{Process, Value};
+    use model::answer::ErrorCause;
+
+    use super::*;
+
+    /// In each round, so many of ten clients ask at once, and get these answers in this order.
+    fn explains(rounds: &[&[Option<&str>]]) -> bool {
+        let mut crowding = Crowding::new(2, 10);
+        let mut now = 0;
+        let mut event = |event_type| {
+            now += 1;
+            Event::new(now, Process::NEMESIS, event_type, "read", Value::Nil)
+        };
+        for errors in rounds {
+            (0..errors.len() as u32).for_each(|thread| crowding.note(thread, &event(EventType::Invoke)));
+            for (thread, error) in (0..).zip(*errors) {
+                let mut completion = event(if error.is_some() { EventType::Fail } else { EventType::Ok });
+                completion.extra = error.map(|text| ErrorCause::Unserved.error(text).into_fields());
+                crowding.note(thread, &completion);
+            }
+        }
+        crowding.explains_refusals()
+    }
+
+    #[test]
+    fn only_refusals_that_began_in_a_crowd_and_still_last_are_explained() {
+        let shed = Some("HTTP 503");
+        assert!(explains(&[&[shed, None, None], &[shed]]));
+        assert!(!explains(&[&[shed, shed], &[shed; 10]]));
+        assert!(!explains(&[&[shed; 10], &[None], &[shed]]));
+        assert!(!explains(&[&[shed; 10], &[Some("connection refused")]]));
+        assert!(!explains(&[&[Some("HTTP 500"); 10]]));
+    }
+}
