@@ -15,6 +15,7 @@
 //! | `triggers` | waits for elections, restarts, log lines and traffic |
 //! | `file_points` | stops servers at a file operation |
 //! | `call_points` | holds a network call |
+//! | `write_points` | chooses the call for a kill of the first round |
 //! | `requests` | takes the point of a step from the scenarios |
 //! | `first_start` | stops a server before the load, while it creates its files |
 //! | `effect` | waits until a fault has had its effect |
@@ -75,6 +76,7 @@ mod triggers;
 mod turns;
 mod uptime;
 mod watchers;
+mod write_points;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -368,6 +370,9 @@ impl FaultRunner {
         let has_disks = self.watches_files(&schedule);
         if has_disks {
             self.count_calls().await;
+        }
+        if schedule.watches_writes() {
+            self.watch_writes().await;
         }
         let steps = schedule.steps.into_iter().filter(|step| !step.is_at_first_start()).collect();
         self.count_network_calls().await;

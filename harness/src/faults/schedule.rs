@@ -279,7 +279,12 @@ impl Schedule {
     }
 
     pub(crate) fn watches_calls(&self) -> bool {
-        self.steps.iter().any(|step| step.call_point().is_some() || step.resets_between_places())
+        let watches = |step: &Step| step.call_point().is_some() || step.resets_between_places();
+        self.steps.iter().any(watches) || self.watches_writes()
+    }
+
+    pub(crate) fn watches_writes(&self) -> bool {
+        self.steps.iter().any(|step| step.after == Some(Trigger::Write))
     }
 
     /// Returns the distinct classes of the standard faults, sorted.

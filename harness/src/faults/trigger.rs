@@ -37,6 +37,9 @@ pub(crate) enum Trigger {
     Lock,
     /// A request of a scenario reaches the point that the workload has chosen. The step is then repeated.
     Request,
+    /// A role of the user has made a write, whose answer is held for the fault. The runner chooses the call, and does
+    /// without one if none comes. Only the first round plans this.
+    Write,
 }
 
 /// A point within a job function.
@@ -119,6 +122,7 @@ impl std::fmt::Display for Trigger {
             Trigger::Job(JobPoint::Start) => f.write_str("job"),
             Trigger::Job(JobPoint::End) => f.write_str("job-end"),
             Trigger::Request => f.write_str("request"),
+            Trigger::Write => f.write_str("write"),
             Trigger::Lock => f.write_str("lock"),
             Trigger::Connection => f.write_str("connection"),
             Trigger::Transfer(bytes) => write!(f, "transfer:{bytes}"),

@@ -1,7 +1,7 @@
 //! What a call seems to do. That orders the points of a request, and tells which unreached points matter.
 
 use crate::protocols::EXCHANGE;
-use crate::protocols::reading::verb_of;
+use crate::protocols::reading::{is_among, verb_of};
 use crate::trace::Caught;
 
 /// What a call does.
@@ -26,6 +26,11 @@ impl Caught {
             _ if self.is_read => Nature::Read,
             _ => Nature::Write,
         }
+    }
+
+    /// Returns whether it ends a transaction, and makes its writes take effect.
+    pub fn commits(&self) -> bool {
+        is_among(verb_of(&self.call), "COMMIT EXEC commitTransaction")
     }
 
     /// Returns the part of its name that does not depend on the age of its connection.

@@ -87,7 +87,8 @@ mod tests {
             first_steps_of(CLUSTER, ""),
             first_steps_of(SERVICE, ""),
         ] {
-            let pair = |step: &Step| (step.fault.clone(), step.after.clone(), step.idle_ms);
+            let trigger = |step: &Step| step.after.clone().filter(|it| *it != Trigger::Write);
+            let pair = |step: &Step| (step.fault.clone(), trigger(step), step.idle_ms);
             assert!(round.len() >= 3, "{round:?}");
             let first = Vec::from_iter(steps.iter().take(round.len()).map(pair));
             assert_eq!(first, Vec::from_iter(round.iter().map(pair)));

@@ -25,6 +25,7 @@ use super::clients::Victim;
 use super::events::{POINT, RESTART, prelude_event};
 use super::journal::{Journal, Mark};
 use super::outcome::{Healing, Injection};
+use super::write_points::Writes;
 use crate::faults::call_links::{CallLinks, is_of_client};
 use crate::faults::kinds::network::{DEFAULT_STATUS, LATE, RESET};
 use crate::faults::kinds::network_fault::{AtCall, NetworkFault};
@@ -48,6 +49,7 @@ pub(super) struct CallPoints {
     obstacle: OnceLock<String>,
     secrets: OnceLock<Vec<String>>,
     pub(super) journal: Mutex<Journal>,
+    pub(super) writes: Mutex<Writes>,
 }
 
 impl FaultRunner {

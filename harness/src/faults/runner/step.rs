@@ -74,6 +74,9 @@ impl FaultRunner {
                 }
             }
             end = Instant::now() + Duration::from_millis(step.for_ms);
+        } else if step.after == Some(Trigger::Write) {
+            held_call = self.catch_write(&mut step, &stop).await;
+            end = Instant::now() + Duration::from_millis(step.for_ms);
         } else if let Some(point) = step.file_point().cloned() {
             match self.catch(&mut step, &point, &stop).await {
                 Ok(server) => caught = Some(server),

@@ -29,7 +29,7 @@ pub(super) async fn wait_for(cluster: &Cluster, links: &dyn Links, trigger: &Tri
         Trigger::Recovery => cluster.next_start().await,
         Trigger::Logged(text) => logged(cluster, text).await,
         // `file_points`, `call_points` and `job_gate` wait for these, because they must also release the server.
-        Trigger::File(_) | Trigger::Call(_) | Trigger::Job(_) | Trigger::Request => {}
+        Trigger::File(_) | Trigger::Call(_) | Trigger::Job(_) | Trigger::Request | Trigger::Write => {}
         // `holder` waits for it, and names the client.
         Trigger::Lock => {}
         Trigger::Connection => watch(links, |before, now| now.connections > before.connections).await,

@@ -79,6 +79,8 @@ pub(crate) struct RoundOptions {
     pub(crate) has_own_code: bool,
     /// Whether the user's code keeps connections, and can do without operations for a while.
     pub(crate) may_idle: bool,
+    /// Whether the run can hold the calls that the user's roles make.
+    pub(crate) holds_calls: bool,
 }
 
 impl Schedule {
@@ -262,6 +264,7 @@ impl RoundOptions {
         let aim = part.selector(trial.aim)?;
         let is_possible = match trial.moment {
             Moment::Idle => self.may_idle,
+            Moment::AtWrite => self.holds_calls,
             _ if trial.length == Length::Longest => self.has_own_code,
             // Without jobs, it would only repeat the kill of a caller.
             Moment::InJob(_) if trial.class == FaultClass::Kill && part.is_caller() => {
@@ -287,6 +290,7 @@ impl RoundOptions {
             Length::Longest => silence_ms,
         };
         let for_ms = wanted_ms.min(most_ms).max(1);
+        let is_brief_kill = trial.class == FaultClass::Kill && trial.length == Length::Brief;
         let awaits_failover = trial.length == Length::Failover && !is_outage && most_ms > for_ms;
         Some(Step {
             for_ms,
@@ -294,7 +298,8 @@ impl RoundOptions {
             idle_ms: if trial.moment == Moment::Idle { 2 * self.gap_ms() } else { 0 },
             after: match trial.moment {
                 Moment::InJob(point) if self.has_jobs => Some(Trigger::Job(point)),
-                _ => None,
+                Moment::Idle => None,
+                _ => (is_brief_kill && self.holds_calls).then_some(Trigger::Write),
             },
             first_round_rank: Some(trial.rank),
             ..self.placed(trial.class, aim, turns)?

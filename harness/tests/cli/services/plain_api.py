@@ -12,6 +12,8 @@ DB, HOST, HABIT = sys.argv[1:]
 lock = threading.Lock()
 last_request = time.monotonic()
 allowed_at = 0
+under_way = 0
+has_tripped = False
 
 
 def connect():
@@ -19,10 +21,18 @@ def connect():
     return socket.create_connection((host, int(port)), timeout=1)
 
 
+def encoded(command):
+    words = [f"${len(word)}\r\n{word}\r\n" for word in command.split()]
+    return f"*{len(words)}\r\n{''.join(words)}".encode()
+
+
 def ask(command):
     with connect() as connection:
-        connection.sendall(f"{command}\r\nQUIT\r\n".encode())
+        connection.sendall(encoded(command) + encoded("QUIT"))
         lines = connection.makefile().read().split()
+    if HABIT == "answer-crash" and command.startswith("SET") and not lines:
+        print("unhandled loss of an answer", flush=True)
+        os._exit(1)
     if lines[-1:] != ["+OK"] or lines[0].startswith("-"):
         raise OSError("no answer")
     return next((line for line in lines if line.isdigit()), "null")
@@ -52,6 +62,18 @@ def is_over_rate():
     return False
 
 
+def is_shedding():
+    """Trips once when more than four requests overlap, and refuses all until the file `cooled` exists."""
+    global under_way, has_tripped
+    with lock:
+        under_way += 1
+        has_tripped |= under_way > 4
+    time.sleep(0.05)
+    with lock:
+        under_way -= 1
+    return has_tripped and not os.path.exists(os.path.join(os.path.dirname(__file__), "cooled"))
+
+
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         global last_request
@@ -60,6 +82,8 @@ class Handler(BaseHTTPRequestHandler):
         try:
             if HABIT == "rate-limit" and is_over_rate():
                 status, body = 429, ""
+            elif HABIT == "sheds" and is_shedding():
+                status, body = 503, ""
             else:
                 status, body = 200, ask(f"SET {key} {value[0]}" if value else f"GET {key}")
         except OSError:

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{assert_says, execute, run};
-use crate::program::{TestDir, is_installed};
+use crate::program::{LIMIT, Running, TestDir, is_installed};
 use crate::verdicts::dir_with_redis;
 
 const TARGET: &str = r#"
@@ -38,6 +38,31 @@ fn a_plain_run_finds_a_crash_that_needs_an_idle_connection() {
     let history = dir.history();
     let first_fault = history.iter().position(|event| is_installed(event, "kill")).unwrap();
     assert!(history[..first_fault].iter().any(|event| event["f"] == "client-count"));
+}
+
+#[test]
+fn a_plain_run_kills_a_dependency_between_a_write_and_its_answer() {
+    let Some(dir) = project() else { return };
+    let ended = run(&dir, "target.toml --opt habit=answer-crash -r 100 --recovery-limit 3s");
+    assert_says(&ended, "unhandled loss of an answer");
+    let first = &dir.json("schedule-actual.json")["steps"][0];
+    assert_eq!(first["after"], json!({"call": "after:call(api->db-1: SET)"}));
+}
+
+#[test]
+fn a_service_that_the_added_clients_overload_is_accused_only_if_it_never_serves_again() {
+    for cools in [true, false] {
+        let Some(dir) = project() else { return };
+        let target = dir.path().join("target.toml");
+        let flags = "--opt habit=sheds -f kill@db -t 8s -r 400 --recovery-limit 3s";
+        let mut running = Running::start(dir.run(&format!("{} {flags}", target.display())));
+        running.await_stderr("the system sheds load");
+        if cools {
+            dir.file("cooled", "");
+        }
+        let ended = running.end_within(LIMIT).with_code(if cools { 2 } else { 3 });
+        assert_says(&ended, if cools { "`--concurrency 2`" } else { "did not recover" });
+    }
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn trigger(scenario: &Scenario, attempt: &Attempt) -> Option<String> {
             return Some(format!("with a server stopped{when} {call}"));
         }
         // The label of the fault names the call.
-        Trigger::Call(_) | Trigger::Request => return None,
+        Trigger::Call(_) | Trigger::Request | Trigger::Write => return None,
         Trigger::Lock => return Some("while a client holds the lock".to_owned()),
         Trigger::Connection => "a new connection".to_owned(),
         Trigger::Job(JobPoint::Start) => "the start of a job".to_owned(),

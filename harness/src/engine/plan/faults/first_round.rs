@@ -59,9 +59,11 @@ pub(super) fn prepend(
         has_jobs: cluster.has_jobs,
         has_own_code: has_own_code(cluster),
         may_idle: may_idle(cluster),
+        holds_calls: holds_calls(cluster),
     };
     *schedule = schedule.clone().with_first_round(&options, milliseconds(args.time_limit), cluster.seed);
-    options.draw(cluster.seed)
+    // A hunt has runs of its own for the calls.
+    RoundOptions { holds_calls: false, ..options }.draw(cluster.seed)
 }
 
 /// Of the kills that the user has named, lets the second one of each dependency meet idle connections.
@@ -96,6 +98,14 @@ fn has_own_code(cluster: &ClusterInfo<'_>) -> bool {
 /// The holder of a lock cannot renew it without operations.
 fn may_idle(cluster: &ClusterInfo<'_>) -> bool {
     has_own_code(cluster) && !cluster.has_locks && cluster.backend().has_sockets()
+}
+
+/// Between containers, a watch would need agents that a default run does not start.
+fn holds_calls(cluster: &ClusterInfo<'_>) -> bool {
+    let roles = cluster.target.roles();
+    let backend = cluster.backend();
+    let has_calls = roles.len() > 1 && roles.iter().any(|role| role.is_own);
+    has_calls && backend.has_local_processes() && backend.sees_calls_between_roles()
 }
 
 fn parts(args: &RunArgs, cluster: &ClusterInfo<'_>, places: &Places<'_>) -> Vec<Part> {

@@ -64,6 +64,9 @@ pub(super) fn validate_workload(schedule: &Schedule, cluster: &ClusterInfo<'_>) 
             Trigger::Job(_) if !(cluster.has_jobs && is_real) => "the workload `jobs` and real workers",
             Trigger::Lock if !(cluster.has_locks && is_real) => "a workload with locks, and real servers",
             Trigger::Request if !cluster.has_scenarios => "a target file with [scenario.NAME] tables",
+            Trigger::Write if cluster.has_scenarios => {
+                "a workload other than scenarios, which have `request`"
+            }
             _ => continue,
         };
         return Err(PlanError::Bad(format!("the trigger `{trigger}` needs {needed}")));
