@@ -169,10 +169,16 @@ impl Healed<'_> {
                 self.run_for(limit, load, &mut until_serving, blocking.clone()).await?;
                 is_read_only = self.end_wait(&mut until_serving, began);
             }
-            if until_serving.refused() == clients && !is_hopeless && load.may_have_overloaded() {
-                served_after_shedding =
-                    self.outlast_shedding(load, &mut until_serving, blocking.clone()).await?;
+            let is_late = is_read_only || until_serving.served_at().is_none();
+            if is_late
+                && !is_hopeless
+                && let Some(limit) = self.relieve(load)
+            {
+                until_serving.keep_first(load.clients(), self.recorder.now());
+                self.run_for(limit, load, &mut until_serving, blocking.clone()).await?;
                 is_read_only = self.end_wait(&mut until_serving, began);
+                let is_served = !is_read_only && until_serving.served_at().is_some();
+                served_after_shedding = is_served.then(|| load.clients());
             }
         }
         if self.interrupt.is_raised() && (is_read_only || until_serving.served_at().is_none()) {
@@ -221,6 +227,12 @@ impl Healed<'_> {
             {
                 faults = self.ask_for(more, load, &mut generator, &claims, &mut seen).await?;
             }
+            if seen.has_broken_part(&faults)
+                && let Some(more) = self.relieve(load)
+            {
+                faults = self.ask_for(more, load, &mut generator, &claims, &mut seen).await?;
+                seen.served_after_shedding = (!seen.has_broken_part(&faults)).then(|| load.clients());
+            }
             if self.interrupt.is_raised() {
                 return Ok(false);
             }
@@ -230,21 +242,18 @@ impl Healed<'_> {
         Ok(are_served)
     }
 
-    /// Goes on with the first clients alone, and returns their number if the system serves them in the end.
-    async fn outlast_shedding(
-        &self,
-        load: &mut Load,
-        until_serving: &mut UntilServing<impl Generator>,
-        blocking: Option<SharedLoad>,
-    ) -> Result<Option<u32>, ExecuteError> {
+    /// Goes back to the first clients if the added ones may have overloaded the system. Returns for how long it may
+    /// then go on shedding load.
+    fn relieve(&self, load: &mut Load) -> Option<Duration> {
+        if !load.may_have_overloaded() || self.interrupt.is_raised() {
+            return None;
+        }
         let count = self.plan.first_clients;
         let limit = self.plan.recovery_limit.saturating_mul(MAX_EXTENSIONS as u32);
         self.progress
             .println(&format!("the system sheds load; waiting up to {limit:?} more, with {count} clients"));
         load.use_clients(count);
-        until_serving.keep_first(count);
-        self.run_for(limit, load, until_serving, blocking).await?;
-        Ok(until_serving.served_at().map(|_| count))
+        Some(limit)
     }
 
     /// Asks while a claim is open, and puts what the parts have shown into `seen`. Returns the faults that may

@@ -90,8 +90,11 @@ impl<G: Generator> UntilServing<G> {
     }
 
     /// Waits no longer for the threads beyond the first `count`.
-    pub(super) fn keep_first(&mut self, count: u32) {
+    pub(super) fn keep_first(&mut self, count: u32, now: u64) {
         self.waiting.retain(|thread| matches!(thread, Thread::Client(number) if *number < count));
+        if self.waiting.is_empty() {
+            self.served_at.get_or_insert(now);
+        }
     }
 
     /// Returns whether the system refused changes at `time` or later, and has accepted none since.

@@ -14,6 +14,7 @@ last_request = time.monotonic()
 allowed_at = 0
 under_way = 0
 has_tripped = False
+has_lost_db = False
 
 
 def connect():
@@ -67,26 +68,32 @@ def is_shedding():
     global under_way, has_tripped
     with lock:
         under_way += 1
-        has_tripped |= under_way > 4
+        # Part of the requests failing from the start would pass for usual.
+        has_tripped |= under_way > 4 and (HABIT == "sheds" or has_lost_db)
     time.sleep(0.05)
     with lock:
         under_way -= 1
     return has_tripped and not os.path.exists(os.path.join(os.path.dirname(__file__), "cooled"))
 
 
+def is_shed(is_write):
+    return {"sheds": True, "sheds-writes": is_write, "sheds-reads": not is_write}[HABIT]
+
+
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        global last_request
+        global last_request, has_lost_db
         last_request = time.monotonic()
         _, key, *value = self.path.split("/")
         try:
             if HABIT == "rate-limit" and is_over_rate():
                 status, body = 429, ""
-            elif HABIT == "sheds" and is_shedding():
+            elif HABIT.startswith("sheds") and is_shedding() and is_shed(bool(value)):
                 status, body = 503, ""
             else:
                 status, body = 200, ask(f"SET {key} {value[0]}" if value else f"GET {key}")
         except OSError:
+            has_lost_db = True
             status, body = 500, ""
         self.send_response(status)
         self.send_header("Content-Length", len(body))

@@ -51,10 +51,10 @@ fn a_plain_run_kills_a_dependency_between_a_write_and_its_answer() {
 
 #[test]
 fn a_service_that_the_added_clients_overload_is_accused_only_if_it_never_serves_again() {
-    for cools in [true, false] {
+    for (habit, cools) in [("sheds", true), ("sheds-writes", true), ("sheds-reads", true), ("sheds", false)] {
         let Some(dir) = project() else { return };
         let target = dir.path().join("target.toml");
-        let flags = "--opt habit=sheds -f kill@db -t 8s -r 400 --recovery-limit 3s";
+        let flags = format!("--opt habit={habit} -f kill@db -t 8s -r 400 --recovery-limit 3s");
         let mut running = Running::start(dir.run(&format!("{} {flags}", target.display())));
         running.await_stderr("the system sheds load");
         if cools {

@@ -2,23 +2,28 @@
 //!
 //! Such a system may refuse everything for a minute, although it would have served the first clients throughout.
 
-use checkers::{Event, EventType};
+use std::collections::BTreeMap;
+
+use checkers::{Event, EventType, Name};
 use results::internal::sheds_load;
 use targets::clients::backoff::is_refusal;
 
-/// The first refusal since the system last served.
-struct Onset {
-    time: u64,
-    /// Whether more requests were under way than the first clients could have sent.
+/// An operation at a node. A system may shed only its writes, or only at one instance.
+type Part = (Name, Option<Name>);
+
+/// The refusals of a part since it last served.
+struct Shedding {
+    began_at: u64,
+    /// Whether more requests were under way then than the first clients could have sent.
     was_crowded: bool,
+    is_latest_shed: bool,
 }
 
 pub(super) struct Crowding {
     first_clients: usize,
     /// When each thread sent the request that has no answer yet.
     invoked_at: Vec<Option<u64>>,
-    onset: Option<Onset>,
-    is_latest_shed: bool,
+    parts: BTreeMap<Part, Shedding>,
 }
 
 impl Crowding {
@@ -26,8 +31,7 @@ impl Crowding {
         Crowding {
             first_clients: first_clients as usize,
             invoked_at: vec![None; most_clients as usize],
-            onset: None,
-            is_latest_shed: false,
+            parts: BTreeMap::new(),
         }
     }
 
@@ -37,20 +41,28 @@ impl Crowding {
             self.invoked_at[thread as usize] = Some(event.time);
             return;
         }
-        let has_failed = is_refusal(event);
-        self.is_latest_shed = has_failed && sheds_load(event);
-        if self.is_latest_shed && self.onset.is_none() {
-            let was_crowded = self.invoked_at.iter().flatten().count() > self.first_clients;
-            self.onset = Some(Onset { time: event.time, was_crowded });
-        }
+        let under_way = self.invoked_at.iter().flatten().count();
         let invoked_at = self.invoked_at[thread as usize].take();
-        // The requests that it had admitted before the onset still succeed.
-        self.onset.take_if(|onset| !has_failed && invoked_at > Some(onset.time));
+        let has_failed = is_refusal(event);
+        let is_latest_shed = has_failed && sheds_load(event);
+        let part = (event.f.clone(), event.node.clone());
+        match self.parts.get_mut(&part) {
+            // The requests that it had admitted before the first refusal still succeed.
+            Some(shedding) if !has_failed && invoked_at > Some(shedding.began_at) => {
+                self.parts.remove(&part);
+            }
+            Some(shedding) => shedding.is_latest_shed = is_latest_shed,
+            None if is_latest_shed => {
+                let was_crowded = under_way > self.first_clients;
+                self.parts.insert(part, Shedding { began_at: event.time, was_crowded, is_latest_shed });
+            }
+            None => {}
+        }
     }
 
-    /// Returns whether the system still sheds load, and began to do so in a crowd.
+    /// Returns whether a part still sheds load, and began to do so in a crowd.
     pub(super) fn explains_refusals(&self) -> bool {
-        self.is_latest_shed && self.onset.as_ref().is_some_and(|onset| onset.was_crowded)
+        self.parts.values().any(|shedding| shedding.is_latest_shed && shedding.was_crowded)
     }
 }
 
