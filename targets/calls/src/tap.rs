@@ -156,6 +156,7 @@ impl Tap {
             call: call.name.clone(),
             is_preparation: call.is_preparation,
             is_read: call.is_read,
+            is_empty_commit: call.is_empty_commit,
             script_name: call.script_name.clone(),
             is_one_way: call.due == Due::Nothing,
             is_uncertain: *is_exchange,

@@ -110,6 +110,24 @@ fn http() -> Conversation {
 }
 
 #[test]
+fn a_commit_is_empty_if_its_transaction_has_only_read() {
+    let watch = Watch::default();
+    watch.perform(&Order::TakeTrace);
+    let mut tap = Tap::new(&watch, ends(), Opening::Seen);
+    let mut conversation = postgres();
+    for statement in "BEGIN,SELECT a FROM t,COMMIT,BEGIN,UPDATE t SET a = 1,SELECT a FROM t,COMMIT".split(',')
+    {
+        conversation.push((Caller, messages(&[('Q', &format!("{statement}\0"))])));
+        conversation.push((Callee, messages(&[('C', "\0"), ('Z', "T")])));
+    }
+    for (side, bytes) in &conversation {
+        tap.inspect(*side, bytes);
+    }
+    let commits = watch.perform(&Order::TakeTrace).trace.into_iter().filter(Caught::commits);
+    assert_eq!(Vec::from_iter(commits.map(|call| call.is_empty_commit)), [false, true, false]);
+}
+
+#[test]
 fn calls_have_the_same_names_however_their_bytes_are_split() {
     let deletion = "DELETE FROM t WHERE a = ?";
     let cases = [

@@ -20,6 +20,8 @@ pub struct Caught {
     pub is_preparation: bool,
     /// Whether it seems to change nothing.
     pub is_read: bool,
+    /// Whether it commits a transaction that seems to have changed nothing.
+    pub is_empty_commit: bool,
     /// For a call of a script, a name that does not depend on how the script is sent.
     pub script_name: Option<String>,
     /// Whether its protocol has no answer for it.

@@ -3,7 +3,8 @@
 //! A kill at a random moment seldom falls between the steps of a request. So each such step takes the write that has
 //! had the fewest faults at its place. A hunt has the time to try every call; see `drivers/hunt/own_code/`.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
 
 use calls::{CallPoint, Caught, Nature, Order, Stage};
@@ -43,7 +44,7 @@ impl Writes {
         let caller = links.role_of(&call.ends.caller);
         let is_own = links.roles.iter().any(|role| role.name == caller && role.is_own);
         let may_write = matches!(call.nature(), Nature::Write | Nature::Unnamed);
-        if !is_own || !may_write || call.is_one_way {
+        if !is_own || !may_write || call.is_one_way || call.is_empty_commit {
             return;
         }
         let write = Write {
@@ -59,10 +60,14 @@ impl Writes {
 
     /// Returns the next write that the role makes or gets, and counts the try.
     fn take_next(&mut self, role: &str) -> Option<Write> {
+        let ends = |write: &Write| (write.caller.clone(), write.callee.clone());
+        let with_transactions = BTreeSet::from_iter(self.0.keys().filter(|write| write.commits).map(ends));
         let of_role = self.0.iter_mut().filter(|(write, _)| write.caller == role || write.callee == role);
-        // A write inside a transaction is only rolled back, and a rare one may not recur in time.
         let (write, tally) = of_role.min_by_key(|(write, tally)| {
-            (tally.tries.get(role).copied(), !write.commits, std::cmp::Reverse(tally.calls))
+            // A write inside a transaction is only rolled back, and a rare one may not recur in time.
+            let may_roll_back = !write.commits && with_transactions.contains(&ends(write));
+            let tries = tally.tries.get(role).copied().unwrap_or(0) + u32::from(may_roll_back);
+            (tries, may_roll_back, !write.commits, Reverse(tally.calls))
         })?;
         *tally.tries.entry(role.to_owned()).or_default() += 1;
         Some(write.clone())
@@ -123,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_role_gets_a_fault_at_each_of_its_writes_before_one_repeats() {
+    fn a_role_gets_faults_at_its_writes_in_turn_and_later_at_those_inside_a_transaction() {
         let mut writes = Writes::default();
         for (callee, name, calls) in [("db", "INSERT", 9), ("db", "COMMIT", 5), ("cache", "SET", 7)] {
             let commits = name == "COMMIT";
@@ -133,8 +138,8 @@ mod tests {
         }
         let mut next =
             |role, count| Vec::from_iter((0..count).filter_map(|_| Some(writes.take_next(role)?.name)));
-        assert_eq!(next("db", 3), ["COMMIT", "INSERT", "COMMIT"]);
-        assert_eq!(next("api", 4), ["COMMIT", "INSERT", "SET", "COMMIT"]);
+        assert_eq!(next("db", 3), ["COMMIT", "COMMIT", "INSERT"]);
+        assert_eq!(next("api", 5), ["COMMIT", "SET", "COMMIT", "SET", "INSERT"]);
         assert!(next("worker", 1).is_empty());
     }
 }

@@ -264,7 +264,6 @@ impl RoundOptions {
         let aim = part.selector(trial.aim)?;
         let is_possible = match trial.moment {
             Moment::Idle => self.may_idle,
-            Moment::AtWrite => self.holds_calls,
             _ if trial.length == Length::Longest => self.has_own_code,
             // Without jobs, it would only repeat the kill of a caller.
             Moment::InJob(_) if trial.class == FaultClass::Kill && part.is_caller() => {

@@ -19,6 +19,8 @@ pub(crate) struct Call {
     pub(crate) is_preparation: bool,
     /// Whether it seems to change nothing.
     pub(crate) is_read: bool,
+    /// Whether it commits a transaction that seems to have changed nothing.
+    pub(crate) is_empty_commit: bool,
     /// For a call of a script, a name that does not depend on how the script is sent.
     pub(crate) script_name: Option<String>,
 }
@@ -34,6 +36,7 @@ impl Call {
             due,
             is_preparation: false,
             is_read,
+            is_empty_commit: false,
             script_name: None,
         }
     }

@@ -95,6 +95,8 @@ pub(super) struct Statements {
     prepared: BTreeMap<Vec<u8>, Statement>,
     /// The latest shape that ended no transaction.
     previous: String,
+    /// Whether a statement since the last commit may have written.
+    has_written: bool,
 }
 
 fn key(id: &[u8]) -> &[u8] {
@@ -120,6 +122,9 @@ impl Statements {
 
     pub(super) fn query(&mut self, statement: Statement, start: usize, due: Due) -> Call {
         let Statement { shape, text, is_preparation, is_read } = statement;
+        let is_commit = shape.eq_ignore_ascii_case("COMMIT");
+        let is_empty_commit = is_commit && !self.has_written;
+        self.has_written = !is_commit && (self.has_written || !is_read && !is_preparation);
         Call {
             name: self.in_context(shape),
             text: Text::Sql(text),
@@ -127,6 +132,7 @@ impl Statements {
             due,
             is_preparation,
             is_read,
+            is_empty_commit,
             script_name: None,
         }
     }

@@ -4,7 +4,7 @@
 
 use Aim::{All, Each, One, Primary, Serving};
 use Length::{Brief, Failover, Longest, Usual};
-use Moment::{AtWrite, Busy, Idle, InJob};
+use Moment::{Busy, Idle, InJob};
 
 use crate::faults::class::FaultClass::{self, Kill, Partition, Pause};
 use crate::faults::trigger::JobPoint::{self, End, Start};
@@ -39,8 +39,6 @@ pub(super) enum Length {
 pub(super) enum Moment {
     /// Under load. A brief kill comes just after a write, if the run can hold calls.
     Busy,
-    /// The same, but the trial is left out if the run cannot.
-    AtWrite,
     /// The clients send nothing, so their pooled connections break unnoticed.
     Idle,
     /// In a workload without jobs, this is like [`Moment::Busy`].
@@ -88,8 +86,6 @@ pub(super) const CALLER: &[Trial] = &[
     // A change in several steps is left half done only by a kill between them.
     trial(4, Kill, One, Brief, Busy),
     trial(5, Kill, One, Brief, Busy),
-    trial(5, Kill, One, Brief, AtWrite),
-    trial(5, Kill, One, Brief, AtWrite),
 ];
 
 /// Servers that are under test themselves.
