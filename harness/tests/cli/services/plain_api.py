@@ -64,12 +64,12 @@ def is_over_rate():
 
 
 def is_shedding():
-    """Trips once when more than four requests overlap, and refuses all until the file `cooled` exists."""
+    """Trips once when more than two requests overlap, and refuses all until the file `cooled` exists."""
     global under_way, has_tripped
     with lock:
         under_way += 1
         # Part of the requests failing from the start would pass for usual.
-        has_tripped |= under_way > 4 and (HABIT == "sheds" or has_lost_db)
+        has_tripped |= under_way > 2 and (HABIT == "sheds" or has_lost_db)
     time.sleep(0.05)
     with lock:
         under_way -= 1

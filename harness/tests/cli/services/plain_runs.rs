@@ -54,14 +54,14 @@ fn a_service_that_the_added_clients_overload_is_accused_only_if_it_never_serves_
     for (habit, cools) in [("sheds", true), ("sheds-writes", true), ("sheds-reads", true), ("sheds", false)] {
         let Some(dir) = project() else { return };
         let target = dir.path().join("target.toml");
-        let flags = format!("--opt habit={habit} -f kill@db -t 8s -r 400 --recovery-limit 3s");
+        let flags = format!("--opt habit={habit} -f kill@db -t 12s -r 400 --recovery-limit 3s");
         let mut running = Running::start(dir.run(&format!("{} {flags}", target.display())));
         running.await_stderr("the system sheds load");
         if cools {
             dir.file("cooled", "");
         }
         let ended = running.end_within(LIMIT).with_code(if cools { 2 } else { 3 });
-        assert_says(&ended, if cools { "`--concurrency 2`" } else { "did not recover" });
+        assert_says(&ended, if cools { "Run again with --concurrency 2" } else { "did not recover" });
     }
 }
 

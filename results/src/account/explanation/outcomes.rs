@@ -21,6 +21,7 @@ use crate::record::failure_events::FailedUpgradeEvent;
 use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::Crash;
 use crate::record::nemesis::events::{ProofEvent, phase};
+use crate::record::recovery_wait::ClientsSeen;
 use crate::record::run_results::RunResults;
 use crate::record::start_failure::StartFailure;
 use crate::record::topology::ConnectionsEvent;
@@ -360,6 +361,8 @@ fn unknown(record: &Record<'_>) -> Explanation {
         (true, false) => "Remove the unavailable fault from --faults, or follow `stormglass doctor`",
         (false, _) => other_links.as_deref().unwrap_or(MORE_LOAD),
     };
+    let first_clients = ClientsSeen::of(record.log).and_then(|seen| seen.served_after_shedding);
+    let fewer_clients = first_clients.map(|count| format!("Run again with --concurrency {count}"));
     let (title, next) = match checker {
         Some("servers") => {
             return plain(Outcome::Unknown, "No verdict: a server crashed", text, None)
@@ -384,6 +387,9 @@ fn unknown(record: &Record<'_>) -> Explanation {
             "No verdict: the harness was stalled while a limit was exceeded",
             Some("Run again on a machine with less other load, or with a lower --rate"),
         ),
+        Some("run") if fewer_clients.is_some() => {
+            ("No verdict: the system shed load", fewer_clients.as_deref())
+        }
         Some("run") => (
             "No verdict: the test was incomplete",
             Some(if lacks_fault { more_load } else { "Look at the coverage and the errors, and run again" }),

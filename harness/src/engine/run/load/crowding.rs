@@ -14,7 +14,7 @@ type Part = (Name, Option<Name>);
 /// The refusals of a part since it last served.
 struct Shedding {
     began_at: u64,
-    /// Whether more requests were under way then than the first clients could have sent.
+    /// Whether the first refused request was part of a crowd.
     was_crowded: bool,
     is_latest_shed: bool,
 }
@@ -23,6 +23,8 @@ pub(super) struct Crowding {
     first_clients: usize,
     /// When each thread sent the request that has no answer yet.
     invoked_at: Vec<Option<u64>>,
+    /// When a request last joined a crowd: more requests under way than the first clients could have sent.
+    crowded_at: Option<u64>,
     parts: BTreeMap<Part, Shedding>,
 }
 
@@ -31,6 +33,7 @@ impl Crowding {
         Crowding {
             first_clients: first_clients as usize,
             invoked_at: vec![None; most_clients as usize],
+            crowded_at: None,
             parts: BTreeMap::new(),
         }
     }
@@ -39,9 +42,11 @@ impl Crowding {
     pub(super) fn note(&mut self, thread: u32, event: &Event) {
         if event.event_type == EventType::Invoke {
             self.invoked_at[thread as usize] = Some(event.time);
+            if self.invoked_at.iter().flatten().count() > self.first_clients {
+                self.crowded_at = Some(event.time);
+            }
             return;
         }
-        let under_way = self.invoked_at.iter().flatten().count();
         let invoked_at = self.invoked_at[thread as usize].take();
         let has_failed = is_refusal(event);
         let is_latest_shed = has_failed && sheds_load(event);
@@ -53,7 +58,7 @@ impl Crowding {
             }
             Some(shedding) => shedding.is_latest_shed = is_latest_shed,
             None if is_latest_shed => {
-                let was_crowded = under_way > self.first_clients;
+                let was_crowded = self.crowded_at >= invoked_at;
                 self.parts.insert(part, Shedding { began_at: event.time, was_crowded, is_latest_shed });
             }
             None => {}
@@ -96,7 +101,8 @@ mod tests {
     fn only_refusals_that_began_in_a_crowd_and_still_last_are_explained() {
         let shed = Some("HTTP 503");
         assert!(explains(&[&[shed, None, None], &[shed]]));
-        assert!(!explains(&[&[shed, shed], &[shed; 10]]));
+        assert!(explains(&[&[None, None, shed]]));
+        assert!(!explains(&[&[None; 10], &[shed, shed], &[shed; 10]]));
         assert!(!explains(&[&[shed; 10], &[None], &[shed]]));
         assert!(!explains(&[&[shed; 10], &[Some("connection refused")]]));
         assert!(!explains(&[&[Some("HTTP 500"); 10]]));
