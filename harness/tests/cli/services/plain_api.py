@@ -63,21 +63,19 @@ def is_over_rate():
     return False
 
 
-def is_shedding():
-    """Trips once when more than two requests overlap, and refuses all until the file `cooled` exists."""
+def is_shed(is_write):
+    """Trips once when more than two requests overlap, and refuses its kind of them until the file `cooled` exists."""
     global under_way, has_tripped
+    is_of_kind = {"sheds-writes": is_write, "sheds-reads": not is_write}.get(HABIT, True)
+    # Before a fault, no write may have succeeded yet, and failures of one kind would pass for usual.
+    can_trip = HABIT == "sheds-at-once" or has_lost_db
     with lock:
         under_way += 1
-        # Part of the requests failing from the start would pass for usual.
-        has_tripped |= under_way > 2 and (HABIT == "sheds" or has_lost_db)
+        has_tripped |= under_way > 2 and is_of_kind and can_trip
     time.sleep(0.05)
     with lock:
         under_way -= 1
-    return has_tripped and not os.path.exists(os.path.join(os.path.dirname(__file__), "cooled"))
-
-
-def is_shed(is_write):
-    return {"sheds": True, "sheds-writes": is_write, "sheds-reads": not is_write}[HABIT]
+    return has_tripped and is_of_kind and not os.path.exists(os.path.join(os.path.dirname(__file__), "cooled"))
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -88,7 +86,7 @@ class Handler(BaseHTTPRequestHandler):
         try:
             if HABIT == "rate-limit" and is_over_rate():
                 status, body = 429, ""
-            elif HABIT.startswith("sheds") and is_shedding() and is_shed(bool(value)):
+            elif HABIT.startswith("sheds") and is_shed(bool(value)):
                 status, body = 503, ""
             else:
                 status, body = 200, ask(f"SET {key} {value[0]}" if value else f"GET {key}")

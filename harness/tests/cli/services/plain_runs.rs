@@ -49,20 +49,30 @@ fn a_plain_run_kills_a_dependency_between_a_write_and_its_answer() {
     assert_eq!(first["after"], json!({"call": "after:call(api->db-1: SET)"}));
 }
 
+/// Returns a run that has begun to wait for a service that sheds load.
+fn waiting_for_shedding(dir: &TestDir, habit: &str) -> Running {
+    let target = dir.path().join("target.toml");
+    let flags = format!("--opt habit={habit} -f kill@db -t 12s -r 400 --recovery-limit 3s --seed 1");
+    let mut running = Running::start(dir.run(&format!("{} {flags}", target.display())));
+    running.await_stderr("the system sheds load");
+    running
+}
+
 #[test]
-fn a_service_that_the_added_clients_overload_is_accused_only_if_it_never_serves_again() {
-    for (habit, cools) in [("sheds", true), ("sheds-writes", true), ("sheds-reads", true), ("sheds", false)] {
+fn a_service_that_the_added_clients_overload_for_long_is_not_accused() {
+    for habit in ["sheds-at-once", "sheds-writes", "sheds-reads"] {
         let Some(dir) = project() else { return };
-        let target = dir.path().join("target.toml");
-        let flags = format!("--opt habit={habit} -f kill@db -t 12s -r 400 --recovery-limit 3s");
-        let mut running = Running::start(dir.run(&format!("{} {flags}", target.display())));
-        running.await_stderr("the system sheds load");
-        if cools {
-            dir.file("cooled", "");
-        }
-        let ended = running.end_within(LIMIT).with_code(if cools { 2 } else { 3 });
-        assert_says(&ended, if cools { "Run again with --concurrency 2" } else { "did not recover" });
+        let running = waiting_for_shedding(&dir, habit);
+        dir.file("cooled", "");
+        assert_says(&running.end_within(LIMIT).with_code(2), "Run again with --concurrency 2");
     }
+}
+
+#[test]
+fn an_overloaded_service_that_never_serves_again_is_accused() {
+    let Some(dir) = project() else { return };
+    let ended = waiting_for_shedding(&dir, "sheds").end_within(LIMIT);
+    assert_says(&ended.with_code(3), "did not recover");
 }
 
 #[test]
