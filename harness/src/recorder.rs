@@ -239,6 +239,9 @@ impl Recorder {
             (event.time, event.process.number(), event.event_type as u8, &event.value)
                 .hash(&mut state.digest);
         }
+        if let Some(shares) = &mut state.shares {
+            shares.note(&event);
+        }
         if let Some(kept) = &mut state.kept {
             kept.push(event.clone());
             return event;
@@ -247,9 +250,6 @@ impl Recorder {
             copied.push(event.clone());
         }
         state.tally.add(&event);
-        if let Some(shares) = &mut state.shares {
-            shares.note(&event);
-        }
         let index = state.next_index;
         let start = state.pending.len();
         match jsonl::write_event(&mut state.pending, index, &event) {

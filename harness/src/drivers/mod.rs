@@ -11,11 +11,14 @@
 //! | `try_client` | tests a client against a running cluster |
 //! | `serve` | the web interface for stored runs |
 //! | `reference_table` | a test of every workload against broken and awkward stores |
+//! | `laboratory` | a test of the rules on recovery and limits, in virtual time |
 
 pub(crate) mod failure_search;
 pub(crate) mod flags;
 pub(crate) mod hunt;
 pub(crate) mod kubernetes;
+#[cfg(test)]
+mod laboratory;
 #[cfg(test)]
 mod reference_table;
 pub mod serve;

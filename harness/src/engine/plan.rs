@@ -108,6 +108,8 @@ pub(crate) struct Plan {
     pub(crate) op_timeout: Duration,
     /// The time allowed for recovery after healing.
     pub(crate) recovery_limit: Duration,
+    /// Whether the run asks for more than its load shows. A simulation does not, so that its stored cases repeat.
+    pub(crate) gathers_evidence: bool,
     /// How long the system may keep work that it has accepted before it tries that again.
     pub(crate) redelivers_within: Duration,
     /// The timeouts that are a violation.
@@ -190,7 +192,17 @@ impl Plan {
         drawn_seed: u64,
         servers: Servers,
     ) -> Result<Self, PlanError> {
-        let target = driven::target(typed_args)?;
+        Self::of_target(driven::target(typed_args)?, typed_args, program, drawn_seed, servers)
+    }
+
+    /// Like [`build`](Self::build), for the target that the arguments name.
+    pub(crate) fn of_target(
+        target: Arc<dyn Adapter>,
+        typed_args: &RunArgs,
+        program: &str,
+        drawn_seed: u64,
+        servers: Servers,
+    ) -> Result<Self, PlanError> {
         let (mut args, limits_of_options) = with_opt_file(typed_args, target.as_ref())?;
         let has_workload = !args.is_driven || args.workload.is_some();
         let scenarios = scenarios::chosen(&args, target.as_ref()).filter(|_| has_workload);
@@ -372,6 +384,7 @@ impl Plan {
             referred,
             op_timeout: args.op_timeout,
             recovery_limit: args.recovery_limit.saturating_add(backoff),
+            gathers_evidence: !capabilities.has_virtual_time(),
             redelivers_within,
             fail_on_timeout: args.fail_on_timeout,
             limits,

@@ -140,8 +140,7 @@ impl Healed<'_> {
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
         let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
         let mut until_serving = UntilServing::new(&mut generator, required).with_changes(changes);
-        // Stored simulations must keep their events.
-        if !self.plan.backend.kind().has_virtual_time() {
+        if self.plan.gathers_evidence {
             until_serving = until_serving.sharing_turns();
         }
         let needs_one = self.plan.target.about().may_serve_on_one_node;

@@ -19,7 +19,7 @@ use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 
 pub(super) fn of(plan: &Plan, patience: &Arc<Patience>, recorder: &Arc<Recorder>) -> Parts {
-    if plan.backend.kind().has_virtual_time() {
+    if !plan.gathers_evidence {
         return Parts::default();
     }
     let delivery = delivery(plan);

@@ -20,7 +20,7 @@ impl Phases<'_> {
     }
 
     pub(super) fn remaining_reads(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
-        self.plan.workload.remaining_reads(options).filter(|_| !self.plan.backend.kind().has_virtual_time())
+        self.plan.workload.remaining_reads(options).filter(|_| self.plan.gathers_evidence)
     }
 
     /// Returns whether the system, and not the user's workload, may have kept the final phase from its end.
@@ -31,7 +31,7 @@ impl Phases<'_> {
 
     pub(super) fn count_shares(&self) {
         // Scenarios follow their own objects.
-        if self.plan.backend.kind().has_virtual_time() || self.scenarios.is_some() {
+        if !self.plan.gathers_evidence || self.scenarios.is_some() {
             return;
         }
         let mut addresses = self.cluster.serving().to_vec();

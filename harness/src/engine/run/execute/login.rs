@@ -15,7 +15,7 @@ const STREAK: u32 = 6;
 
 impl Phases<'_> {
     pub(super) async fn log_in_again(&self) {
-        let has_faults = !self.plan.schedule.steps.is_empty() && !self.plan.backend.kind().has_virtual_time();
+        let has_faults = !self.plan.schedule.steps.is_empty() && self.plan.gathers_evidence;
         let Some(requests) = self.plan.target.capabilities().own_requests.filter(|_| has_faults) else {
             return;
         };

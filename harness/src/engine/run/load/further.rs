@@ -45,7 +45,7 @@ impl FurtherRequests {
             || plan.workload.takes_turns()
             || plan.workload.requires().iter().any(|it| FOLLOWED.contains(it));
         let may_overlap = plan.concurrency > 1 && !plan.has_client_program() && !needs_answers;
-        (may_overlap && !plan.backend.kind().has_virtual_time()).then(|| FurtherRequests {
+        (may_overlap && plan.gathers_evidence).then(|| FurtherRequests {
             silence: (limit / 2).min(MAX_SILENCE).as_nanos() as u64,
             pace: (limit.min(plan.op_timeout) / MAX_LEFT_BEHIND).max(MIN_PACE).as_nanos() as u64,
             open: vec![None; plan.concurrency as usize],
