@@ -16,7 +16,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, UNIX_EPOCH};
 
 use checkers::{Event, EventType, History, jsonl};
-use results::internal::Shares;
+use results::internal::Ledger;
 use results::nemesis::events::WallClockEvent;
 use results::overview::Addresses;
 use serving::simulator::Digest;
@@ -86,8 +86,8 @@ struct State {
     /// The hash of the client events of a simulation.
     digest: Digest,
     tally: Tally,
-    /// A simulation has none, because further requests would change its stored runs.
-    shares: Option<Shares>,
+    /// Only a run that gathers evidence has one.
+    ledger: Option<Ledger>,
     closed: bool,
     error: Option<RecorderError>,
 }
@@ -188,14 +188,14 @@ impl Recorder {
         Some(jsonl::read(lines, jsonl::TruncatedTail::Refuse).ok()?.history)
     }
 
-    /// Passes each later event to `shares`.
-    pub(crate) fn count_in(&self, shares: Shares) {
-        self.shared.lock().shares = Some(shares);
+    /// Passes each later event to `ledger`.
+    pub(crate) fn count_in(&self, ledger: Ledger) {
+        self.shared.lock().ledger = Some(ledger);
     }
 
-    /// Reads the shares of successes, if the run counts them.
-    pub(crate) fn shares<T>(&self, read: impl FnOnce(&Shares) -> T) -> Option<T> {
-        self.shared.lock().shares.as_ref().map(read)
+    /// Reads the ledger, if the run keeps one.
+    pub(crate) fn ledger<T>(&self, read: impl FnOnce(&Ledger) -> T) -> Option<T> {
+        self.shared.lock().ledger.as_ref().map(read)
     }
 
     /// Returns a hash of the client events of a simulation.
@@ -239,8 +239,8 @@ impl Recorder {
             (event.time, event.process.number(), event.event_type as u8, &event.value)
                 .hash(&mut state.digest);
         }
-        if let Some(shares) = &mut state.shares {
-            shares.note(&event);
+        if let Some(ledger) = &mut state.ledger {
+            ledger.note(&event);
         }
         if let Some(kept) = &mut state.kept {
             kept.push(event.clone());

@@ -9,6 +9,14 @@ pub use crate::collections::hunt::{
     Cell, ClassAttempts, CutOffRun, Finding, HUNT, Hunt, Measured, Point, WarnedRun,
 };
 pub use crate::collections::suite::handover::Handover;
+pub use crate::evidence::claims::asking::{Asking, PartsNeed, Questions};
+pub use crate::evidence::claims::calls::forgotten as forgotten_calls;
+pub use crate::evidence::claims::counted_log;
+pub use crate::evidence::claims::delivery::DeliverySeen;
+pub use crate::evidence::claims::parts::Demands;
+pub use crate::evidence::ledger::Ledger;
+pub use crate::evidence::overload::{overload_in, sheds_load};
+pub use crate::evidence::thresholds;
 pub use crate::judgement::anomalies::reported_anomalies;
 pub use crate::judgement::exits::judged_log;
 pub use crate::judgement::exploration::{ExploredFailure, Seeds};
@@ -26,15 +34,11 @@ pub use crate::judgement::rules::final_reads::{failed_final_read, has_final_read
 pub use crate::judgement::rules::gaps::harmless_gap;
 pub use crate::judgement::rules::lost_node::before_loss;
 pub use crate::judgement::rules::progress::locks::lease;
-pub use crate::judgement::rules::recovery::calls::forgotten as forgotten_calls;
-pub use crate::judgement::rules::recovery::parts::Demands;
 pub use crate::judgement::rules::recovery::recorded as recorded_recovery;
 pub use crate::judgement::rules::room::Damage;
 pub use crate::judgement::rules::unfinished::unless_temporary;
 pub use crate::judgement::rules::unfit_answers::repeated_warning;
 pub use crate::judgement::rules::user_tests::failed_tests;
-pub use crate::judgement::service::overload::{overload_in, sheds_load};
-pub use crate::judgement::service::shares::Shares;
 pub use crate::judgement::service_level::ServiceLevel;
 pub use crate::judgement::tested::{Operations, Purpose, Tested};
 pub use crate::judgement::user_test::TestJudgement;
@@ -62,8 +66,8 @@ pub use crate::record::nemesis::network_call::{CaughtCall, NETWORK_CALL};
 pub use crate::record::old_data::OldDataEvent;
 pub use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
 pub use crate::record::recovery_wait::{
-    ClientsSeen, DamagedServer, OpenCall, PartSeen, RecoveryEvent, RecoveryWait, ServersDown, Sought,
-    Undelivered,
+    ClientLayout, ClientsSeen, DamagedServer, OpenCall, PartSeen, RecoveryEvent, RecoveryWait, ServersDown,
+    Sought, Undelivered,
 };
 pub use crate::record::room::RoomEvent;
 pub use crate::record::scenarios::{scenario_cases, scenario_coverage, script_name};

@@ -6,7 +6,8 @@
 //! |---|---|---|
 //! | `text` | escaping, shortening and wording | [`text`] |
 //! | `record` | what a run stored; start at [`RunResults`](run_results::RunResults) | [`store`], [`run_results`], [`nemesis`], [`context`], [`stats`], [`impact`], [`start_failure`] |
-//! | `judgement` | every rule that decides a verdict | [`compose`], [`coverage`], [`service`], [`headline`], [`low_service`] |
+//! | `evidence` | what a history shows about recovery and limits | [`service`] |
+//! | `judgement` | every rule that decides a verdict | [`compose`], [`coverage`], [`headline`], [`low_service`] |
 //! | `account` | what happened, as data | [`overview`], [`explanation`] |
 //! | `outputs` | one run for people | [`summary`], [`report`] |
 //! | `collections` | suites, hunts and the list of all runs | [`suite`], [`catalog`], [`site`] |
@@ -46,6 +47,7 @@
 mod account;
 mod collections;
 mod compat;
+mod evidence;
 #[doc(hidden)]
 pub mod internal;
 mod judgement;

@@ -24,7 +24,7 @@ const CHECKERS_LAYERS: &[&str] = &[
 
 /// The modules of `results/src`, in the order in which data flows. Each imports only those before it.
 const RESULTS_LAYERS: &[&str] =
-    &["text", "record", "judgement", "account", "outputs", "collections", "internal", "compat"];
+    &["text", "record", "evidence", "judgement", "account", "outputs", "collections", "internal", "compat"];
 
 /// The modules of `harness/src`, above the crate `machines`. Each imports only those before it.
 const HARNESS_LAYERS: &[&str] = &["recorder", "faults", "engine", "drivers", "commands", "compat"];

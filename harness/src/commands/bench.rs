@@ -23,7 +23,7 @@ use workloads::{Client, Op, Outcome, Workload, WorkloadOptions};
 
 use crate::commands::bench_network;
 use crate::commands::cli::{Bench, BenchArgs};
-use crate::engine::run::load::{Load, LoadOptions, OpenClient};
+use crate::engine::load::{Load, LoadOptions, OpenClient};
 use crate::recorder::Recorder;
 
 type AnyError = Box<dyn std::error::Error>;

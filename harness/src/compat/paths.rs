@@ -203,7 +203,14 @@ pub mod run {
     #[doc(hidden)]
     pub use crate::compat::commands::run::*;
     pub use crate::compat::plan::execute;
-    pub use crate::engine::run::{ExecuteError, Progress, Verbosity, cpu_usage, load, monitor, recovery};
+    pub use crate::engine::load;
+    pub use crate::engine::progress::{Progress, Verbosity};
+    pub use crate::engine::run::{ExecuteError, cpu_usage, monitor};
+
+    /// Detects whether the system serves requests again after the faults.
+    pub mod recovery {
+        pub use crate::engine::gather::recovery::UntilServing;
+    }
 
     /// Opens the target's clients for the load loop.
     pub mod opener {
@@ -221,7 +228,7 @@ pub mod run {
     pub mod progress {
         #[doc(hidden)]
         pub use crate::compat::commands::progress::*;
-        pub use crate::engine::run::progress::{Progress, Verbosity};
+        pub use crate::engine::progress::{Progress, Verbosity};
     }
 }
 

@@ -8,8 +8,8 @@ use machines::backend::Links;
 use targets::{NodeAddress, Target, TargetOptions};
 use workloads::Client;
 
+use crate::engine::load::OpenClient;
 use crate::engine::lookup::{self, PlanError};
-use crate::engine::run::load::OpenClient;
 use crate::engine::run::opener::OwnClients;
 
 /// Returns the built-in target `name`, or loads a target file if `name` is a path.

@@ -14,6 +14,9 @@
 //! | `test_link`, `no_workload` | the protocol by which the user's own tests drive a run, and its default workload |
 //! | `backend` | selects and prepares a backend; the simulated one |
 //! | `run` | the phases of a run: deployment, load, recovery, final reads |
+//! | `load` | the loop that sends operations in each phase |
+//! | `gather` | the loop that gathers the evidence for a recovery, and the waits that it serves |
+//! | `progress` | the progress display |
 //! | `check` | runs the checkers, finds the other failures, and computes the verdict |
 //! | `memory` | memory limits, and the verdict when memory runs out |
 //! | `result_files` | writes `results.json`, the report and the summary |
@@ -40,7 +43,9 @@ pub(crate) mod compose_overview;
 pub(crate) mod deployment;
 pub mod doctor;
 pub(crate) mod flags;
+pub(crate) mod gather;
 pub(crate) mod inputs;
+pub mod load;
 pub(crate) mod lookup;
 pub mod memory;
 pub(crate) mod metrics;
@@ -48,6 +53,7 @@ mod no_workload;
 pub(crate) mod patience;
 pub(crate) mod perform;
 pub(crate) mod plan;
+pub(crate) mod progress;
 pub(crate) mod result_files;
 pub(crate) mod run;
 pub(crate) mod secrets;

@@ -63,7 +63,7 @@ pub(crate) mod run_results {
 
 pub(crate) mod service {
     #[deprecated(note = "use `ProgressMeasure`")]
-    pub use crate::judgement::service::measure::ProgressMeasure as Measure;
+    pub use crate::evidence::measure::ProgressMeasure as Measure;
 
     impl crate::judgement::rules::progress::Service {
         #[doc(hidden)]

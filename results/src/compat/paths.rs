@@ -51,8 +51,8 @@ pub mod run_results {
 
 /// The successful operations during the load and under each class of faults.
 pub mod service {
+    pub use crate::evidence::measure::{ProgressMeasure, ProgressRules};
     pub use crate::judgement::rules::progress::Service;
-    pub use crate::judgement::service::measure::{ProgressMeasure, ProgressRules};
     pub use crate::record::check_results::SERVICE;
 
     #[doc(hidden)]

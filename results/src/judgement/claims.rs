@@ -7,8 +7,8 @@ use model::key_group::{self, Layout};
 use serde::Serialize;
 
 use super::failure::Failure;
-use super::rules::recovery::unseen::{self, Unseen};
 use super::rules::{crashes, final_reads, room};
+use crate::evidence::claims::unseen::{self, Unseen};
 use crate::record::addresses::Addresses;
 use crate::record::check_results::{CheckerResult, HARNESS, SERVICE};
 use crate::record::coverage::{CoverageVerdict, FaultCoverage};

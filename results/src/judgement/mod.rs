@@ -8,7 +8,6 @@
 //! | `claims` | the same results as a list of what is shown, broken, not shown or not claimed |
 //! | `failures`, `failure`, `kind`, `anomalies` | the one list of failures and gaps, which every command reads |
 //! | `observation`, `exits` | what the run saw, each with the rule that excused it |
-//! | `service` | when each part was served, failed or was not asked |
 //! | `disturbances` | when a fault or its recovery was in force |
 //! | `outside_events` | what happened to shared servers without a fault of the run |
 //! | `tested` | whether a run has tested the system, for every search and suite |
@@ -34,7 +33,6 @@ pub(crate) mod observation;
 pub(crate) mod outside_events;
 pub(crate) mod refutation;
 pub(crate) mod rules;
-pub(crate) mod service;
 pub(crate) mod service_level;
 pub(crate) mod tested;
 pub(crate) mod user_test;

@@ -6,7 +6,7 @@ use checkers::internal::cold;
 use checkers::{EventRef, EventType, History};
 
 use super::disturbances::{recovery_limit, span_of};
-use super::service::answers::is_served;
+use crate::evidence::answers::is_served;
 use crate::record::nemesis::{Attempt, NemesisLog};
 use crate::record::server_events::{Change, Observed};
 use crate::record::stored_plan::StoredPlan;

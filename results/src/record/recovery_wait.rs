@@ -27,6 +27,15 @@ impl RecoveryWait {
     pub(crate) fn of(mark: &Mark) -> Option<Self> {
         serde_json::to_value(mark.value.get(SEEN)?).and_then(serde_json::from_value).ok()
     }
+
+    /// Puts this wait in place of the one that the mark has.
+    pub(crate) fn replace_in(&self, mark: &mut Mark) {
+        let mut value = serde_json::json!(mark.value);
+        value[SEEN] = serde_json::json!(self);
+        if let Ok(value) = serde_json::from_value(value) {
+            mark.value = value;
+        }
+    }
 }
 
 /// The event of a wait. It also has the conclusion of its time, for the readers of the released fields.
@@ -90,6 +99,9 @@ pub struct ClientsSeen {
     pub down: ServersDown,
     /// The parts whose recovery was not plain to see. `None` if the run did not count them, as in a simulation.
     pub parts: Option<Vec<PartSeen>>,
+    /// How they were counted, so that a check can do it again. Version 0.6 lacks it, and keeps its counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub counted: Option<Counted>,
     /// A lower rate, at which every request was answered afterwards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served_at_rate: Option<f64>,
@@ -107,6 +119,29 @@ impl ClientsSeen {
             _ => None,
         })
     }
+}
+
+/// What the counts of the parts depend on, besides the history.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Counted {
+    /// They cover the events up to this time, in ns since the start of the run.
+    pub until: u64,
+    /// The nodes whose clients need not be served.
+    pub exempt: Vec<String>,
+    /// How the clients were spread.
+    #[serde(flatten)]
+    pub layout: ClientLayout,
+}
+
+/// The clients of a run.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ClientLayout {
+    /// Client `c` is given the address `c % addresses.len()`.
+    pub addresses: Vec<String>,
+    /// Process `p` belongs to the client `p % clients`.
+    pub clients: u32,
+    /// The longest time for which an operation can wait, in ns.
+    pub op_timeout: u64,
 }
 
 /// The servers that did not come back after healing.

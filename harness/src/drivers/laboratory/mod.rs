@@ -23,8 +23,16 @@ mod trial;
 use std::ops::RangeInclusive;
 use std::sync::Mutex;
 
+use serde_json::{Value as Json, json};
+
+use oracle::{INVALID, NOT_RECOVERED, VALID};
 use score::Score;
 use trial::{Grade, Trial};
+
+/// Those of `ci/test`.
+const SEEDS: RangeInclusive<u64> = 1..=200;
+/// Those of them whose verdict is still wrong.
+const OPEN: [u64; 1] = [90];
 
 /// Passes the trial of each seed to `take`, in any order.
 fn simulate(seeds: RangeInclusive<u64>, take: impl FnMut(Trial) + Send) {
@@ -41,6 +49,59 @@ fn simulate(seeds: RangeInclusive<u64>, take: impl FnMut(Trial) + Send) {
 }
 
 #[test]
+fn every_drawn_case_gets_its_true_verdict_also_from_check() {
+    let mut score = Score::default();
+    let mut right_codes = Vec::new();
+    simulate(SEEDS, |trial| {
+        score.add(&trial);
+        right_codes.extend((trial.grade() == Grade::Right).then_some(trial.results.exit_code));
+        if trial.is_defect() {
+            println!("{trial}");
+        }
+        if trial.results.recovery.recovered != Some(true) {
+            assert_eq!(trial.check(&trial.history_text()).reason, trial.results.reason, "{trial}");
+        }
+    });
+    assert_eq!(score.defects, OPEN, "{score}");
+    assert!([VALID, INVALID, NOT_RECOVERED].iter().all(|code| right_codes.contains(code)), "{score}");
+    assert!(100 * right_codes.len() >= 85 * SEEDS.count(), "{score}");
+}
+
+/// Returns a run in which only the counts of a part show that the system has not recovered.
+fn with_broken_part() -> Trial {
+    let is_partly_broken = |seed: &u64| {
+        case::Case::draw(*seed).flaw.is_some_and(|flaw| flaw.breaks_part() && flaw.percent == 50)
+    };
+    let mut trials = SEEDS.filter(is_partly_broken).map(Trial::of);
+    trials.find(|trial| trial.results.exit_code == NOT_RECOVERED).expect("a broken part is found")
+}
+
+#[test]
+fn a_seed_has_the_same_run_twice() {
+    let trial = with_broken_part();
+    assert_eq!(Trial::of(trial.case.seed).trace, trial.trace);
+}
+
+#[test]
+fn check_counts_the_parts_again_unless_the_run_is_of_an_earlier_version() {
+    let trial = with_broken_part();
+    let with_seen = |change: &dyn Fn(&mut Json)| {
+        let mut events: Vec<Json> = trial.history_text().lines().map(|line| line.parse().unwrap()).collect();
+        let wait = events.iter_mut().find(|event| event["f"] == "recovery").unwrap();
+        change(&mut wait["value"]["seen"]["clients"]);
+        trial.check(&events.iter().map(|event| format!("{event}\n")).collect::<String>())
+    };
+    let miscounted = with_seen(&|seen| seen["parts"] = json!([]));
+    assert_eq!(miscounted.exit_code, NOT_RECOVERED);
+    assert_eq!(miscounted.reason, trial.results.reason);
+    let earlier = with_seen(&|seen| {
+        seen["parts"] = json!([]);
+        seen["counted"] = Json::Null;
+    });
+    assert_eq!(earlier.recovery.recovered, Some(true));
+}
+
+#[test]
 #[ignore = "a measurement: set STORMGLASS_SEEDS, such as to 1..10000"]
 fn measure() {
     let text = std::env::var("STORMGLASS_SEEDS").expect("set STORMGLASS_SEEDS, such as to 1..10000");
@@ -48,11 +109,13 @@ fn measure() {
     let mut score = Score::default();
     simulate(first.parse().unwrap()..=last.parse().unwrap(), |trial| {
         score.add(&trial);
-        println!(
-            "TRACE {} {:x} {} {}",
-            trial.case.seed, trial.trace, trial.results.exit_code, trial.results.reason
-        );
-        if trial.grade() != Grade::Right || first == last {
+        if std::env::var_os("STORMGLASS_TRACES").is_some() {
+            println!(
+                "TRACE {} {:x} {} {}",
+                trial.case.seed, trial.trace, trial.results.exit_code, trial.results.reason
+            );
+        }
+        if trial.is_defect() || first == last {
             println!("{trial}");
         }
         if first == last {

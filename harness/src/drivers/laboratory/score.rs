@@ -27,6 +27,7 @@ impl fmt::Display for Rate {
 #[derive(Default)]
 pub(super) struct Score {
     grades: BTreeMap<Grade, u32>,
+    pub(super) defects: Vec<u64>,
     unknown_without_harm: Rate,
     /// For each share of a broken part that did harm, how often the run failed, and how often it passed.
     by_percent: BTreeMap<u32, (Rate, Rate)>,
@@ -38,6 +39,8 @@ impl Score {
     pub(super) fn add(&mut self, trial: &Trial) {
         let grade = trial.grade();
         *self.grades.entry(grade).or_default() += 1;
+        self.defects.extend(trial.is_defect().then_some(trial.case.seed));
+        self.defects.sort_unstable();
         if trial.truth.harms.is_empty() {
             self.unknown_without_harm.add(grade == Grade::Unknown);
         }
@@ -59,6 +62,7 @@ impl fmt::Display for Score {
         for (grade, count) in &self.grades {
             writeln!(f, "{grade:?}: {count}")?;
         }
+        writeln!(f, "{} defects, in the seeds {:?}", self.defects.len(), self.defects)?;
         writeln!(f, "unknown without any harm: {}", self.unknown_without_harm)?;
         for (percent, (found, passed)) in &self.by_percent {
             writeln!(f, "a part that fails {percent} %: found in {found}, passed in {passed}")?;

@@ -13,14 +13,18 @@ use super::log;
 use super::oracle::{Truth, UNKNOWN, VALID, latency_tolerance, outage_tolerance};
 use super::servers::NAME;
 use super::target::Laboratory;
+use crate::commands::check::results_of;
 use crate::engine::flags::rerun;
 use crate::engine::perform::Performed;
 use crate::engine::perform::in_memory::perform_in_memory;
 use crate::engine::plan::Plan;
 use crate::engine::plan::endpoints::Servers;
+use results::store::file;
 
 /// A plan is refused if its time limit has no room for the faults that it has drawn.
-const EXTRA_SECONDS: [u32; 5] = [0, 3, 6, 12, 24];
+const EXTRA_SECONDS: [u32; 7] = [0, 3, 6, 12, 24, 48, 96];
+/// A run must not pass a part that fails this share of its requests.
+const LEAST_FOUND_PERCENT: u32 = 50;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Grade {
@@ -42,26 +46,19 @@ pub(super) struct Trial {
 }
 
 fn plan_of(case: &Case) -> Plan {
-    let mut plans = EXTRA_SECONDS
-        .map(|extra| format!("{NAME} --backend simulated {}", case.flags(extra)))
-        .into_iter()
-        .map(|line| {
-            let args = rerun::parse(line.split(' ')).expect("valid flags");
-            let plan = Plan::of_target(
-                Arc::new(Laboratory::new(case.apis)),
-                &args,
-                "stormglass",
-                0,
-                Servers::Assume,
-            );
-            plan.map_err(|error| error.to_string())
-                .and_then(|plan| plan.refusal.clone().map_or(Ok(plan), Err))
-        });
-    let first = plans.next().expect("a first try");
-    let plan = first.or_else(|error| plans.find_map(Result::ok).ok_or(error));
-    let mut plan = plan.unwrap_or_else(|error| panic!("{case}: {error}"));
-    plan.gathers_evidence = true;
-    plan
+    let mut refusal = String::new();
+    for extra in EXTRA_SECONDS {
+        let line = format!("{NAME} --backend simulated {}", case.flags(extra));
+        let args = rerun::parse(line.split(' ')).expect("valid flags");
+        match Plan::of_target(Arc::new(Laboratory::new(case.apis)), &args, "stormglass", 0, Servers::Assume) {
+            Ok(mut plan) => {
+                plan.gathers_evidence = true;
+                return plan;
+            }
+            Err(error) => refusal = error.to_string(),
+        }
+    }
+    panic!("{case}: {refusal}")
 }
 
 impl Trial {
@@ -89,6 +86,17 @@ impl Trial {
         }
     }
 
+    /// Returns whether the verdict is one that the rules must never give. A small share of failures can pass.
+    pub(super) fn is_defect(&self) -> bool {
+        let is_small =
+            self.case.flaw.is_some_and(|flaw| flaw.breaks_part() && flaw.percent < LEAST_FOUND_PERCENT);
+        match self.grade() {
+            Grade::Right | Grade::Unknown => false,
+            Grade::WrongPass => !is_small,
+            Grade::WrongAccusation | Grade::WrongCode => true,
+        }
+    }
+
     /// Returns what the run has measured for a kind of limit, in seconds.
     fn measured(&self, kind: &str) -> Option<f64> {
         let (_, limits) = self.results.checkers.0.iter().find(|(name, _)| name == "limits")?;
@@ -108,12 +116,21 @@ impl Trial {
         Some((self.measured("max-latency")? - truth).abs() <= latency_tolerance(truth))
     }
 
-    pub(super) fn history_text(&self) -> Vec<u8> {
+    pub(super) fn history_text(&self) -> String {
         let mut lines = Vec::new();
         for (index, event) in (0..).zip(self.history.events()) {
             jsonl::write_event(&mut lines, index, &event.to_event()).expect("a valid event");
         }
-        lines
+        String::from_utf8(lines).expect("JSON is text")
+    }
+
+    /// Stores the run with this history, and returns what `check` says about it.
+    pub(super) fn check(&self, history: &str) -> RunResults {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(file::HISTORY), history).unwrap();
+        std::fs::write(dir.path().join(file::PLAN), self.results.plan.to_string()).unwrap();
+        results_of(&[dir.path().display().to_string()])
+            .unwrap_or_else(|error| panic!("{}: {error}", self.case))
     }
 }
 

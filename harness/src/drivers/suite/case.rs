@@ -13,9 +13,9 @@ use super::limits::{MAX_RUNS, within};
 use super::paths::Beside;
 use super::{home, shrunk};
 use crate::engine::flags::{RunArgs, rerun};
+use crate::engine::load::rate::Rate;
 use crate::engine::lookup::PlanError;
 use crate::engine::plan::Plan;
-use crate::engine::run::rate::Rate;
 use crate::engine::secrets::message_without_secrets;
 use crate::engine::workload_file::Custom;
 

@@ -11,8 +11,8 @@ use workloads::internal::{ErrorCause, Outcome};
 use workloads::{Client, Op};
 
 use super::report::{BrokenRules, Exchange, defect, problem};
+use crate::engine::load::{OpenClient, compared};
 use crate::engine::plan::Plan;
-use crate::engine::run::load::{OpenClient, compared};
 use crate::engine::run::program::{RunClients, registry_with};
 
 /// The error of an operation that the client did not answer.

@@ -16,7 +16,7 @@ use crate::engine::check::server_output::ServerOutput;
 use crate::engine::check::{Detail, Options};
 use crate::engine::patience::Terms;
 use crate::engine::plan::Plan;
-use crate::engine::run::{Progress, Verbosity};
+use crate::engine::progress::{Progress, Verbosity};
 use crate::engine::secrets::Secrets;
 use crate::recorder::Recorder;
 

@@ -13,7 +13,7 @@ use crate::engine::backend::simulated::Simulation;
 use crate::engine::check::Options;
 use crate::engine::patience::Terms;
 use crate::engine::plan::Plan;
-use crate::engine::run::Progress;
+use crate::engine::progress::Progress;
 use crate::engine::secrets::Secrets;
 use crate::recorder::Recorder;
 

@@ -9,8 +9,8 @@ use results::internal::LateStepsEvent;
 use results::nemesis::events::WarningEvent;
 use results::text::visible;
 
-use super::progress::Progress;
 use crate::engine::plan::Plan;
+use crate::engine::progress::Progress;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;

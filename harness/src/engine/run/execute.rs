@@ -5,7 +5,6 @@ mod clients;
 mod crashes;
 mod evidence;
 mod for_tests;
-mod login;
 mod settling;
 mod start;
 mod topology;
@@ -31,18 +30,10 @@ use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
 
 pub use super::failure::ExecuteError;
-use super::final_reads::FinalPhase;
-use super::healed::Healed;
-use super::jobs::{self, JobReports};
-use super::load::Renewal;
 use super::old_elements::OldElements;
 use super::pacing;
 use super::program::{self, RunClients};
-use super::progress::Progress;
 use super::proof::{self, Prover};
-use super::rate::Rate;
-use super::recovery::WithHolders;
-use super::releases::SharedLoad;
 use super::resilience::Resilient;
 use super::scenarios::ScenarioRun;
 use super::servers::ServerLog;
@@ -50,9 +41,18 @@ use super::settle::Settled;
 use super::shards::Spread;
 use super::shared::SharedServers;
 use super::witness::Witness;
-use super::{monitor, parts, proxied, support};
+use super::{monitor, proxied, reference_jobs, support};
+use crate::engine::gather::final_reads::FinalPhase;
+use crate::engine::gather::job_reports::JobReports;
+use crate::engine::gather::recovery::RecoveryPhase;
+use crate::engine::gather::{HealedRun, parts};
+use crate::engine::load::Renewal;
+use crate::engine::load::holders::WithHolders;
+use crate::engine::load::rate::Rate;
+use crate::engine::load::releases::SharedLoad;
 use crate::engine::patience::{Controls, Patience};
 use crate::engine::plan::Plan;
+use crate::engine::progress::Progress;
 use crate::engine::workload_file::Generators;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::record_event;
@@ -296,7 +296,7 @@ impl Phases<'_> {
         if let Some(jobs) = self.jobs {
             background.spawn_on(Arc::clone(jobs).receive(Arc::clone(self.runner)), fault_runtime);
             if self.plan.target.name() == "reference" {
-                background.spawn_on(jobs::reference::relay(self.clients(), Arc::clone(jobs)), fault_runtime);
+                background.spawn_on(reference_jobs::relay(self.clients(), Arc::clone(jobs)), fault_runtime);
             }
         }
         if let Some(cause) = self.start_cluster(fault_runtime).await? {
@@ -360,7 +360,7 @@ impl Phases<'_> {
             }
         }
 
-        self.count_shares();
+        self.open_ledger();
         self.note_topology().await;
         let mut load = self.start_load();
         load.wake = Arc::clone(&generators.answered);
@@ -421,22 +421,25 @@ impl Phases<'_> {
         let healed_at = self.recorder.now();
         generators.begin_recovery();
         self.scenarios.iter().for_each(ScenarioRun::begin_recovery);
-        let healed = Healed {
+        let run = HealedRun {
             plan: self.plan,
             cluster: self.cluster,
             runner: self.runner,
             programs: &self.programs,
             recorder: self.recorder,
             progress: self.progress,
-            expected_crashes: self.expected_crashes,
             interrupt: self.interrupt,
             patience: self.patience,
             rate: self.rate(),
+        };
+        let recovery = RecoveryPhase {
+            run,
+            expected_crashes: self.expected_crashes,
             // A platform may start a container again, and stored simulations must keep their events.
             is_dead: self.plan.backend.kind().capabilities().has_local_processes()
                 && self.runner.are_all_down().await,
         };
-        let recovered = healed.recover(&mut load, generator, blocking, &unhealed).await?;
+        let recovered = recovery.recover(&mut load, generator, blocking, &unhealed).await?;
         load.renewal = Renewal::default();
         if recovered {
             self.warn_of_demoted_connection();
@@ -456,7 +459,7 @@ impl Phases<'_> {
         }
         if let Some(reads) = generators.finals(self.final_generator(&workload_options))
             && !self.interrupt.is_raised()
-            && !healed.is_dead
+            && !recovery.is_dead
             && unhealed.lost.len() < self.cluster.names().len()
         {
             self.phase(phase::FINAL_READS);
@@ -464,15 +467,7 @@ impl Phases<'_> {
             let serving = self.cluster.serving();
             let others = self.cluster.names().iter().filter(|node| !serving.contains(node));
             let finals = FinalPhase {
-                plan: self.plan,
-                cluster: self.cluster,
-                recorder: self.recorder,
-                progress: self.progress,
-                interrupt: self.interrupt,
-                patience: self.patience,
-                rate: self.rate(),
-                runner: self.runner,
-                programs: &self.programs,
+                run,
                 jobs: self.jobs.map(Arc::as_ref),
                 nodes: serving.iter().chain(others).map(|node| (node.as_str(), is_damaged(node))).collect(),
                 healed_at,
@@ -486,7 +481,7 @@ impl Phases<'_> {
             finals.run(&mut load, reads).await?;
         }
         if recovered && unhealed.lost.is_empty() {
-            self.log_in_again().await;
+            run.log_in_again(&mut load).await?;
         }
         if let Some(witness) = witness.filter(|_| !self.interrupt.is_raised())
             && let Some(warning) = witness.warning().await

@@ -4,7 +4,7 @@ use machines::nodes::ClusterError;
 use results::internal::EarlyEnd;
 use thiserror::Error;
 
-use super::load::LoadError;
+use crate::engine::load::LoadError;
 use crate::recorder::RecorderError;
 
 /// A harness failure that ended a run. It says nothing about the correctness of the system under test.

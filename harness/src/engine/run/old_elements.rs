@@ -12,7 +12,7 @@ use checkers::{Process, Value};
 use workloads::internal::{Outcome, Perform};
 use workloads::{Client, Op};
 
-use super::load::OpenClient;
+use crate::engine::load::OpenClient;
 use crate::engine::plan::Plan;
 
 pub(super) const READ: &str = "read";

@@ -12,7 +12,7 @@ use targets::election::ElectionClient;
 use targets::{NodeAddress, TargetOptions};
 use workloads::Client;
 
-use super::load::OpenClient;
+use crate::engine::load::OpenClient;
 use crate::engine::patience::Patience;
 use crate::engine::plan::Plan;
 

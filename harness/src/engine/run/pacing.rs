@@ -13,7 +13,7 @@ use serde_json::json;
 use workloads::internal::is_contention;
 use workloads::{Context, Generator, Next, Thread};
 
-use super::backlog;
+use crate::engine::load::backlog;
 use crate::engine::patience::Patience;
 use crate::engine::plan::Plan;
 use crate::faults::runner::parts::Parts;

@@ -10,10 +10,10 @@ use machines::nodes::Cluster;
 use targets::clients::external::{ExternalClient, Program, Programs};
 use workloads::{Capability, Client};
 
-use super::broken_rules::{BrokenRules, event_of};
-use super::jobs::JobReports;
-use super::load::OpenClient;
 use super::opener::OwnClients;
+use crate::engine::gather::broken_rules::{BrokenRules, event_of};
+use crate::engine::gather::job_reports::JobReports;
+use crate::engine::load::OpenClient;
 use crate::engine::plan::Plan;
 use crate::faults::Fault;
 use crate::faults::runner;

@@ -8,7 +8,7 @@ use targets::proxy::Proxy;
 use workloads::internal::{Outcome, Perform};
 use workloads::{Client, Op};
 
-use super::load::OpenClient;
+use crate::engine::load::OpenClient;
 
 /// Returns an opener whose clients use `proxy`, if there is one.
 pub(super) fn through(

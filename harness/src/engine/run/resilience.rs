@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 use workloads::internal::{ErrorCause, OpError, Outcome, Perform};
 use workloads::{Client, Op};
 
-use super::load::OpenClient;
 use crate::engine::flags::Resilience;
+use crate::engine::load::OpenClient;
 use crate::engine::plan::Plan;
 
 const DEFAULT_BACKOFF: Duration = Duration::from_millis(20);

@@ -14,7 +14,7 @@ use workloads::internal::{Outcome, Perform};
 use workloads::{Client, Context, Generator, Next, Op, Thread};
 
 use super::failure::ExecuteError;
-use super::load::{Load, OpenClient};
+use crate::engine::load::{Load, OpenClient};
 use crate::engine::plan::Plan;
 use crate::faults::FaultRunner;
 

@@ -11,7 +11,7 @@ use results::nemesis::events::{SettleEvent, StrictString};
 use targets::NodeAddress;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::progress::Progress;
+use crate::engine::progress::Progress;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 

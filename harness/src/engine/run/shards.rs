@@ -13,7 +13,7 @@ use model::key_group::{Layout, Marking};
 use results::internal::ShardsEvent;
 use workloads::{Capability, Generator, GeneratorExt, Workload, WorkloadOptions};
 
-use super::load::OpenClient;
+use crate::engine::load::OpenClient;
 use crate::engine::plan::Plan;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;

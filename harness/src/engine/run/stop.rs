@@ -8,7 +8,7 @@ use std::time::Duration;
 use machines::interrupt::Interrupt;
 use results::catalog::control::{self, Control};
 
-use super::Progress;
+use crate::engine::progress::Progress;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const STOPPED: &str = "stopped from `stormglass serve`: healing faults and checking the history";

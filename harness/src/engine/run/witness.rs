@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use workloads::internal::Outcome;
 use workloads::{Capability, Client, Op};
 
-use super::load::OpenClient;
+use crate::engine::load::OpenClient;
 use crate::engine::plan::Plan;
 
 /// The least time between two reads during the load.

@@ -21,6 +21,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use machines::nodes::cluster::LongerWait;
+use results::internal::thresholds::workers::{GRACE_DIVISOR, MAX_GRACE};
 use results::internal::{FailedUpgradeEvent, StuckPartEvent};
 
 pub(crate) use baseline::Baseline;
@@ -28,9 +29,6 @@ pub(super) use between_faults::{BetweenFaults, Readiness};
 pub(crate) use work::{Delivery, Since, Work};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// A worker gets `--recovery-limit` divided by this to show by itself that it works, which saves most tests.
-const GRACE_DIVISOR: u32 = 4;
-const MAX_GRACE: Duration = Duration::from_secs(5);
 
 /// How a run checks its parts.
 pub(crate) struct PartSettings {

@@ -4,7 +4,7 @@ use super::Explanation;
 use super::faults::Faults;
 use super::record::Record;
 use crate::account::log_step::LogStep;
-use crate::judgement::rules::recovery::unseen::last_healing;
+use crate::evidence::claims::unseen::last_healing;
 use crate::judgement::rules::recovery::{Unrecovered, failed_login};
 use crate::record::nemesis::events::FromValue;
 use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};

@@ -7,8 +7,8 @@ use checkers::internal::cold;
 use model::error_code::code_in;
 use serde::Serialize;
 
-use crate::judgement::service::Request;
-use crate::judgement::service::wording::is_from_server;
+use crate::evidence::service::Request;
+use crate::evidence::wording::is_from_server;
 use crate::record::addresses::Addresses;
 use crate::text::shorten;
 

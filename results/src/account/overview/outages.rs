@@ -9,12 +9,13 @@ use serde::Serialize;
 
 use super::errors::{self, ErrorCount};
 use super::{WallClock, events};
+use crate::evidence::service::outages::Outage as Found;
+use crate::evidence::service::{Kind, Part, Place, Request, ServiceRecord, success_times};
+use crate::evidence::thresholds::DELAYED;
 use crate::judgement::disturbances::Disturbances;
 use crate::judgement::observation::{Excuse, ExcuseRule};
 use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::outages;
-use crate::judgement::service::outages::Outage as Found;
-use crate::judgement::service::{DELAYED, Kind, Part, Place, Request, ServiceRecord, success_times};
 use crate::record::addresses::Addresses;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::active::active_faults;

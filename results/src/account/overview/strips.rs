@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::judgement::service::{DELAYED, Kind, Part, Place, Request, SECOND, ServiceRecord};
+use crate::evidence::service::{Kind, Part, Place, Request, ServiceRecord};
+use crate::evidence::thresholds::{DELAYED, SECOND};
 use crate::record::addresses::Addresses;
 use crate::record::topology::ShardsEvent;
 

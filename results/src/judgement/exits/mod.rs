@@ -10,6 +10,7 @@ use super::observation::{Excuse, ExcuseRule, Observation, ObservationKind};
 use super::rules::fault_exit::explaining_fault;
 use super::rules::lost_dependency::Dependencies;
 use super::rules::restart_policy::{self, Ending};
+use crate::evidence::claims::counted_log;
 use crate::record::crash_cause::CrashCause;
 use crate::record::nemesis::events::BrokenRuleEvent;
 use crate::record::nemesis::{Crash, NemesisLog};
@@ -94,7 +95,7 @@ fn read<'a>(history: &History, crash: &'a Crash, new_lines: &'a str) -> Exit<'a>
 
 /// Reads the nemesis events of a history, and gives each crash the excuse that the rules allow.
 pub fn judged_log(history: &History, plan: &StoredPlan) -> NemesisLog {
-    let mut log = NemesisLog::of(history);
+    let mut log = counted_log(history);
     let excuses: Vec<Option<Excuse>> = all(history, &log, plan).into_iter().map(|exit| exit.excuse).collect();
     for (crash, excuse) in log.crashes.iter_mut().zip(excuses) {
         crash.excuse = excuse.map(|excuse| excuse.reason);

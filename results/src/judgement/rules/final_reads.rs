@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use checkers::{CheckResult, EventType, History, OpStatus, ValueRef};
 
 use super::unknown_after_wait;
-use crate::judgement::service::measure::ProgressRules;
+use crate::evidence::measure::ProgressRules;
 use crate::record::hash::FastMap;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::{OperationsEvent, phase};

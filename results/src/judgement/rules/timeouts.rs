@@ -5,8 +5,8 @@ use checkers::evidence::Finding;
 use checkers::{CheckResult, Evidence, History};
 use serde_json::json;
 
+use crate::evidence::service::{Request, ServiceRecord};
 use crate::judgement::disturbances::Disturbances;
-use crate::judgement::service::{Request, ServiceRecord};
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
 use crate::record::stored_plan::{StoredPlan, TimeoutScope};

@@ -8,7 +8,7 @@ mod terminal;
 use std::fmt::Write as _;
 
 use crate::account::overview::Overview;
-use crate::judgement::service::NOTICEABLE;
+use crate::evidence::thresholds::NOTICEABLE;
 use crate::record::exit_code;
 use crate::record::limits::Limit;
 use crate::record::measurements::{LimitStatus, Measurement};

@@ -7,7 +7,7 @@ use results::nemesis::events::BrokenRuleEvent;
 use targets::internal::BrokenRule;
 
 use super::{Section, problem};
-use crate::engine::run::broken_rules::event_of;
+use crate::engine::gather::broken_rules::event_of;
 
 /// The most rules that one test shows of each kind.
 const MAX_RULES: usize = 5;

@@ -34,11 +34,11 @@ use targets::proxy::Proxy;
 use thiserror::Error;
 use tokio::runtime::Handle;
 
-use super::progress::Progress;
 use super::settle::Settled;
 use crate::engine::lookup::PlanError;
 use crate::engine::plan::Plan;
 use crate::engine::plan::driven::Driven;
+use crate::engine::progress::Progress;
 use crate::engine::test_link::protocol::{Operation, Request, VERSION};
 use crate::faults::FaultRunner;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;

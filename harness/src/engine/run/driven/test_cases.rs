@@ -14,7 +14,7 @@ use super::each_call::FAULT;
 use super::excerpt::{Excerpt, secrets};
 use super::faults::Miss;
 use super::{Refusal, Session, refuse};
-use crate::engine::run::recovery::waits;
+use crate::engine::gather::waits;
 use crate::engine::secrets::mask_urls;
 use crate::engine::test_link::outcome::FaultsOfTest;
 use crate::engine::test_link::protocol::{Operation, ReportedFailure};

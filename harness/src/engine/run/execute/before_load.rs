@@ -10,9 +10,9 @@ use workloads::{Generator, GeneratorExt};
 
 use super::{ExecuteError, Phases};
 use crate::engine::backend::Backend;
-use crate::engine::run::first_delivery::{BeforeLoad, FirstDelivery};
-use crate::engine::run::jobs::listing::{EFFECTS, Listing};
-use crate::engine::run::load::Load;
+use crate::engine::gather::first_delivery::{BeforeLoad, FirstDelivery};
+use crate::engine::gather::listing::{EFFECTS, Listing};
+use crate::engine::load::Load;
 use crate::engine::run::old_elements::READ;
 use crate::engine::run::setup::SetUp;
 use crate::faults::runner::parts::Delivery;

@@ -6,8 +6,8 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::Phases;
+use crate::engine::load::{Load, LoadOptions, Servers, compared};
 use crate::engine::plan::Plan;
-use crate::engine::run::load::{Load, LoadOptions, Servers, compared};
 use crate::engine::run::opener::{UntilLongerWait, WithConnectLimit};
 use crate::engine::run::program::RunClients;
 use crate::engine::run::proxied;

@@ -1,6 +1,6 @@
 //! What a real run gathers beyond its load. A simulation omits it, so that its stored runs repeat.
 
-use results::internal::{Shares, recorded_recovery};
+use results::internal::{ClientLayout, Ledger, recorded_recovery};
 use results::nemesis::NemesisLog;
 use workloads::{Generator, GeneratorExt, WorkloadOptions};
 
@@ -29,7 +29,7 @@ impl Phases<'_> {
         history.is_some_and(|history| recorded_recovery(&NemesisLog::of(&history)).recovered == Some(false))
     }
 
-    pub(super) fn count_shares(&self) {
+    pub(super) fn open_ledger(&self) {
         // Scenarios follow their own objects.
         if !self.plan.gathers_evidence || self.scenarios.is_some() {
             return;
@@ -39,11 +39,7 @@ impl Phases<'_> {
             addresses.truncate(self.plan.fronts.len());
         }
         let op_timeout = self.plan.op_timeout.as_nanos() as u64;
-        self.recorder.count_in(Shares::new(
-            self.plan.progress(),
-            addresses,
-            self.plan.concurrency,
-            op_timeout,
-        ));
+        let layout = ClientLayout { addresses, clients: self.plan.concurrency, op_timeout };
+        self.recorder.count_in(Ledger::new(self.plan.progress(), layout));
     }
 }

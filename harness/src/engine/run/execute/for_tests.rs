@@ -7,8 +7,8 @@ use results::nemesis::events::phase;
 use tokio::runtime::Handle;
 
 use super::{ExecuteError, Phases};
+use crate::engine::gather::waits;
 use crate::engine::run::driven::Session;
-use crate::engine::run::recovery::waits;
 use crate::engine::run::settle::Settled;
 
 /// A workload has this many successes before the first test, so that a fault finds data, and again after the last.

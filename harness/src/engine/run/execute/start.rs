@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::engine::run::recovery::waits;
+use crate::engine::gather::waits;
 use results::internal::{Awaited, Sought};
 use results::nemesis::events::phase;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::{ExecuteError, Phases};
-use crate::engine::run::{deploy, parts};
+use crate::engine::gather::parts;
+use crate::engine::run::deploy;
 use crate::faults::runner::FirstStart;
 
 impl Phases<'_> {

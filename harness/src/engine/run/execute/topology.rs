@@ -4,7 +4,7 @@ use results::internal::ConnectionsEvent;
 use results::text::visible;
 
 use super::Phases;
-use crate::engine::run::load::Renewal;
+use crate::engine::load::Renewal;
 use crate::engine::run::shards::Spread;
 use crate::faults::runner::record_event;
 

@@ -9,13 +9,13 @@ use tokio::task::JoinSet;
 use workloads::Generator;
 
 use super::{ExecuteError, Phases};
+use crate::engine::gather::parts;
+use crate::engine::load::backlog::HeldBack;
+use crate::engine::load::releases::{SharedLoad, UntilReleased};
+use crate::engine::load::{FurtherRequests, Load, Ramp, Renewal};
 use crate::engine::plan::{Plan, driven};
-use crate::engine::run::backlog::HeldBack;
 use crate::engine::run::cpu_usage::Stopwatch;
-use crate::engine::run::load::{FurtherRequests, Load, Ramp, Renewal};
 use crate::engine::run::pacing::{self, UnderFaults};
-use crate::engine::run::parts;
-use crate::engine::run::releases::{SharedLoad, UntilReleased};
 use crate::engine::run::shared::Fitted;
 use crate::faults::runner::{self, LoadStatus, MAX_EXTENSION};
 

@@ -9,7 +9,7 @@ use targets::internal::in_key_group;
 use workloads::internal::{Outcome, Perform};
 use workloads::{Client, Op};
 
-use crate::engine::run::load::OpenClient;
+use crate::engine::load::OpenClient;
 
 /// Wraps a client or a client factory.
 pub(super) struct InGroups<T> {

@@ -3,11 +3,7 @@
 use std::time::Duration;
 
 use crate::faults::schedule::Step;
-
-/// So many requests show later that a third fails, and so many that a twentieth does.
-const FEW: u64 = 30;
-const MANY: u64 = 150;
-const MAX_WAIT: Duration = Duration::from_secs(4);
+use results::internal::thresholds::baseline::{FEW, MANY, MAX_WAIT};
 
 /// For how long the first fault may wait.
 pub(crate) struct Baseline {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use results::internal::{Demands, Shares};
+use results::internal::{Demands, Ledger};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -14,11 +14,7 @@ use crate::faults::kinds::rolling::Roll;
 use crate::faults::runner::FaultRunner;
 use crate::faults::runner::outcome::StepEnd;
 use crate::faults::schedule::Step;
-
-/// A worker that has lost its broker can still run the jobs that it has prefetched, for about this long and for
-/// [`PREFETCHED_JOBS`] more.
-const PREFETCH_TIME: Duration = Duration::from_secs(1);
-const PREFETCHED_JOBS: u32 = 20;
+use results::internal::thresholds::workers::{PREFETCH_TIME, PREFETCHED_JOBS};
 
 /// What the parts allow the next fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -70,8 +66,8 @@ impl BetweenFaults {
         let settings = runner.parts.settings.as_ref().filter(|settings| settings.has_own_code)?;
         let now = runner.recorder.now();
         let Some(last_end) = self.last_end else {
-            let requests = runner.recorder.shares(Shares::baseline)??;
-            let waited = Duration::from_nanos(now.saturating_sub(runner.recorder.shares(Shares::healed_at)?));
+            let requests = runner.recorder.ledger(Ledger::baseline)??;
+            let waited = Duration::from_nanos(now.saturating_sub(runner.recorder.ledger(Ledger::healed_at)?));
             return settings.baseline.needs_more(requests, waited).then_some(Readiness::Awaited);
         };
         let is_overdue = Duration::from_nanos(now.saturating_sub(last_end)) >= settings.limit;
@@ -162,11 +158,11 @@ impl FaultRunner {
     /// Returns whether an operation or an address still fails. Once its time is over, only a broken one counts.
     fn has_open_claim(&self, is_time_over: bool, now: u64) -> bool {
         let is_damaged = |node: &String| self.expected_crashes.damage_reason(node).is_some();
-        let is_open = |shares: &Shares| match is_time_over {
-            true => shares.has_broken_part(now),
-            false => shares.is_open(Demands::NoSymptom, &[], now),
+        let is_open = |ledger: &Ledger| match is_time_over {
+            true => ledger.has_broken_part(now),
+            false => ledger.is_open(Demands::NoSymptom, &[], now),
         };
-        !self.cluster.names().iter().any(is_damaged) && self.recorder.shares(is_open) == Some(true)
+        !self.cluster.names().iter().any(is_damaged) && self.recorder.ledger(is_open) == Some(true)
     }
 
     /// Returns whether a client that is kept has not been served, or the service as a whole has delivered nothing.

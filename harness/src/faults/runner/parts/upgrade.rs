@@ -12,9 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::worker_test::{Subjects, TestResult};
 use super::{POLL_INTERVAL, PartFailure, PartSettings, Since, nanoseconds};
 use crate::faults::runner::FaultRunner;
-
-/// A process that shows no work must run for this long.
-const STAYS_UP_FOR: Duration = Duration::from_secs(5);
+use results::internal::thresholds::workers::STAYS_UP_FOR;
 
 /// What shows that a node works.
 #[derive(Clone, Copy, PartialEq, Eq)]

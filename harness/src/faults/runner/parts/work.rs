@@ -6,11 +6,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use checkers::{Event, EventType, Value};
+use results::internal::thresholds::workers::LARGE_SHARE;
 use targets::clients::backoff::is_refusal;
 
 const SECOND: u64 = 1_000_000_000;
-/// A worker that has finished one in this many jobs would get some of any further ones.
-const LARGE_SHARE: usize = 5;
 
 /// How a service shows the work that it does after its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

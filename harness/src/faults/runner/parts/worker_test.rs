@@ -14,15 +14,12 @@ use tokio::time::{Instant, sleep};
 
 use super::{Demand, POLL_INTERVAL, PartFailure, PartSettings, Since, nanoseconds};
 use crate::faults::runner::{FaultRunner, record_event};
+use results::internal::thresholds::workers::{IDLE_TIME, MIN_JOBS};
 
 /// The time that a test usually needs besides the recovery limit.
 pub(super) const TEST_OVERHEAD: Duration = Duration::from_secs(2);
-/// Workers that have finished nothing for this long have no backlog.
-const IDLE_TIME: Duration = Duration::from_millis(500);
 /// The time that an idle worker has to exit before it receives SIGKILL.
 const GRACE_MS: u64 = 5_000;
-/// With fewer accepted jobs, the worker may have had none to take.
-const MIN_JOBS: u64 = 3;
 /// So many stranded jobs are recorded.
 const MAX_STRANDED: usize = 100;
 /// The id under which the test holds workers down. No step has it.

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use checkers::internal::{JobEvent, JobState, cold};
 
 use super::Run;
-use crate::judgement::service::{Kind, Request};
+use crate::evidence::service::{Kind, Request};
 use crate::record::nemesis::Outcome;
 
 /// The end of a job that no worker finished.

@@ -3,9 +3,9 @@
 //! Only certain freezes can break the limit, and it is shown only if it holds with the possible ones too.
 
 use super::{Judged, Run, beside, nanoseconds};
-use crate::judgement::service::latency::Latencies;
-use crate::judgement::service::stalls::Stalls;
-use crate::judgement::service::unsent::Freezes;
+use crate::evidence::service::latency::Latencies;
+use crate::evidence::service::unsent::Freezes;
+use crate::evidence::stalls::Stalls;
 use crate::record::limits::{Limit, stated};
 use crate::record::measurements::LimitStatus;
 use crate::text::words::{counted, number};

@@ -17,9 +17,10 @@ use checkers::evidence::Finding;
 use checkers::internal::cold;
 use checkers::{CheckResult, Evidence, History};
 
+use crate::evidence::service::ServiceRecord;
+use crate::evidence::thresholds::SECOND;
 use crate::judgement::exits::Exit;
 use crate::judgement::kind::Gap;
-use crate::judgement::service::{SECOND, ServiceRecord};
 use crate::record::limits::Limit;
 use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::NemesisLog;

@@ -5,14 +5,19 @@ use std::ops::Range;
 
 use super::jobs::{Jobs, NEVER};
 use super::{Judged, Run, SECOND};
+use crate::evidence::answers::Class;
+use crate::evidence::claims::sample::Sample;
+use crate::evidence::service::{Kind, Part, Request, success_times};
+use crate::evidence::stalls::Stalls;
+use crate::evidence::thresholds::optional_roles::{
+    GRACE, HARMFUL_RATE, HARMFUL_SHARE, MIN_FAILURES, MIN_PARTIAL_FAILURES, MISSED_FAILURES, STEADY,
+    UNRELATED,
+};
+use crate::evidence::thresholds::shares::PROOF_OF_SHARE;
 use crate::judgement::exits::Exit;
 use crate::judgement::observation::ExcuseRule;
 use crate::judgement::outside_events::OutsideEvent;
 use crate::judgement::rules::restart_policy::is_orderly;
-use crate::judgement::service::answers::Class;
-use crate::judgement::service::sample::{PROOF_OF_SHARE, Sample};
-use crate::judgement::service::stalls::Stalls;
-use crate::judgement::service::{Kind, Part, Request, success_times};
 use crate::record::fault_classes::Effect;
 use crate::record::limits::{Limit, role_list};
 use crate::record::measurements::LimitStatus;
@@ -22,20 +27,7 @@ use crate::record::parts::WorkerTestEvent;
 use crate::record::stored_plan::StoredRole;
 use crate::text::words::{clean, counted, duration, moment};
 
-const MIN_FAILURES: usize = 2;
 const MAX_NAME_BYTES: usize = 100;
-/// A service may need this long to notice that a role is gone, such as to open a circuit breaker.
-const GRACE: u64 = SECOND;
-/// A system has recovered from another fault once it has served for this long after the healing.
-const STEADY: u64 = SECOND;
-/// Failures that began this long before a fault are not due to it.
-const UNRELATED: u64 = SECOND / 2;
-/// The probes of a circuit breaker fail too. They stay below this share, and below so many a second at each node.
-const HARMFUL_SHARE: f64 = 0.2;
-const HARMFUL_RATE: f64 = 3.0;
-const MIN_PARTIAL_FAILURES: f64 = 8.0;
-/// A share of failures has ended if so many were to be expected since the last one.
-const MISSED_FAILURES: f64 = 5.0;
 
 /// A fault that affects only optional roles.
 struct Absence<'a> {

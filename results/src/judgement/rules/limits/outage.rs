@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 
 use super::{Judged, Run, beside, nanoseconds};
-use crate::judgement::service::outages::Outage;
-use crate::judgement::service::stalls::Stalls;
-use crate::judgement::service::{Kind, Part, Request, entrances};
+use crate::evidence::service::outages::Outage;
+use crate::evidence::service::{Kind, Part, Request, entrances};
+use crate::evidence::stalls::Stalls;
 use crate::record::limits::{Limit, stated};
 use crate::record::measurements::LimitStatus;
 use crate::record::topology::{ConnectionsEvent, ShardsEvent};

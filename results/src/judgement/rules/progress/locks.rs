@@ -6,8 +6,8 @@ use std::collections::HashMap;
 
 use checkers::{History, OpStatus, Value};
 
-use super::SECOND;
 use super::successes::Load;
+use crate::evidence::thresholds::SECOND;
 use crate::record::upgrade::contention::is_contention;
 
 /// Returns the number of seconds of the load in which the lock was granted, renewed, refused as held, or

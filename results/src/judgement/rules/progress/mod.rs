@@ -16,6 +16,9 @@ use checkers::{CheckResult, History};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use crate::evidence::thresholds::progress::{
+    FAILOVER, PART_AFTER_FAILOVER, PROGRESS_DEADLINE, RECENT_PROGRESS,
+};
 use crate::judgement::rules::coverage::{Requirements, installed};
 use crate::record::check_results::PROGRESS;
 use crate::record::check_results::{CONFLICTS, SERVICE};
@@ -36,17 +39,6 @@ const LOAD: &str = "load";
 const LOAD_SPAN: &str = "load_span";
 /// The detail that counts the seconds of the load in which a lock service worked.
 pub(crate) const LOCK_SECONDS: &str = "lock_seconds";
-
-const SECOND: u64 = 1_000_000_000;
-/// A system may pause for this long, or for one operation timeout, when a fault removes its leader.
-const FAILOVER: u64 = 2 * SECOND;
-/// A change must succeed once a majority has been unaffected for this long, excluding failovers.
-const PROGRESS_DEADLINE: u64 = 3 * SECOND;
-/// A change must also succeed if new primaries were in office for this part of the time with an unaffected majority.
-/// A primary that is elected just before the healing may have no time to serve.
-const PART_AFTER_FAILOVER: u64 = 4;
-/// A fault hit a working system if a change succeeded at most this long before it.
-const RECENT_PROGRESS: u64 = 5 * SECOND;
 
 /// Successful operations in some part of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use checkers::{History, OpStatus, Operation};
 
-use crate::judgement::service::measure::{ProgressMeasure, ProgressRules};
+use crate::evidence::measure::{ProgressMeasure, ProgressRules};
 use crate::record::nemesis::events::phase;
 use crate::record::nemesis::{NemesisLog, plain};
 use crate::text::shorten;

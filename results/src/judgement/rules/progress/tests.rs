@@ -1,6 +1,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::evidence::thresholds::SECOND;
 use crate::testing::history;
 
 fn nemesis(second: u64, f: &str, value: &Json, outcome: &str) -> Json {

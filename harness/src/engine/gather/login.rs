@@ -1,0 +1,104 @@
+//! Sees whether a new user could log in after the faults. This comes last, because a login may end the old session.
+
+use std::time::Duration;
+
+use results::internal::Sought;
+use results::internal::thresholds::clients::LOGIN_STREAK;
+use targets::internal::{Destination, LoginError, OwnRequests};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::{Claim, Extension, HealedRun, Inquiry, waits};
+use crate::engine::load::{Load, LoadError};
+
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// The logins at one node.
+struct Logins<'a> {
+    run: HealedRun<'a>,
+    requests: &'a dyn OwnRequests,
+    home: usize,
+    deadline: Instant,
+    /// So many more must work.
+    missing: u32,
+    /// The same after a failure.
+    streak: u32,
+    /// The latest error. It no longer counts once enough have worked.
+    error: LoginError,
+}
+
+impl Inquiry for Logins<'_> {
+    /// Another login.
+    type Need = ();
+
+    const EXTENSIONS: &'static [Extension] = &[];
+
+    fn claim(&mut self) -> Claim<()> {
+        let is_refused = matches!(self.error, LoginError::Refused(_));
+        if self.missing == 0 || is_refused || Instant::now() >= self.deadline {
+            Claim::Settled
+        } else {
+            Claim::Open(())
+        }
+    }
+
+    async fn serve(&mut self, (): (), _: &mut Load) -> Result<(), LoadError> {
+        let HealedRun { plan, cluster, .. } = self.run;
+        let to = Destination { cluster: cluster.addresses(), home: self.home, options: &plan.options };
+        match self.run.unless_interrupted(timeout_at(self.deadline, self.requests.login_error(to))).await {
+            Some(Ok(None)) => self.missing -= 1,
+            Some(Ok(Some(error @ LoginError::Refused(_)))) => self.error = error,
+            Some(Ok(Some(error))) => {
+                self.error = error;
+                self.missing = self.streak;
+                sleep(PAUSE).await;
+            }
+            Some(Err(_)) | None => {}
+        }
+        Ok(())
+    }
+
+    fn extend(&mut self, more: Duration, _: Extension) {
+        self.deadline += more;
+    }
+}
+
+impl HealedRun<'_> {
+    pub(in crate::engine) async fn log_in_again(self, load: &mut Load) -> Result<(), LoadError> {
+        let HealedRun { plan, cluster, recorder, progress, interrupt, .. } = self;
+        let has_faults = !plan.schedule.steps.is_empty() && plan.gathers_evidence;
+        let Some(requests) = plan.target.capabilities().own_requests.filter(|_| has_faults) else {
+            return Ok(());
+        };
+        let parts = recorder.ledger(|ledger| ledger.parts(&[], 0)).unwrap_or_default();
+        let was_flawless = parts.first().is_some_and(|service| service.before_faults.failed == 0);
+        let nodes = cluster.serving();
+        let is_active =
+            |node: &str| nodes.len() == 1 || recorder.ledger(|it| it.takes_changes(node)) == Some(true);
+        for (home, node) in nodes.iter().enumerate().filter(|(_, node)| is_active(node)) {
+            let mut logins = Logins {
+                run: self,
+                requests,
+                home,
+                deadline: Instant::now() + plan.recovery_limit + plan.op_timeout,
+                missing: 1,
+                streak: if was_flawless { LOGIN_STREAK } else { 1 },
+                error: LoginError::Failed("it got no answer".to_owned()),
+            };
+            self.gather(&mut logins, load).await?;
+            match logins.error {
+                _ if logins.missing == 0 || interrupt.is_raised() => {}
+                LoginError::Refused(error) => {
+                    let warning =
+                        format!("{node} refused a new login, so its recovery is not tested: {error}");
+                    progress.warn(recorder, &warning);
+                }
+                LoginError::Failed(error) => {
+                    let seconds = plan.recovery_limit.as_secs_f64();
+                    waits::record(recorder, Some(seconds), Sought::Login(format!("at {node}, {error}")));
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,113 @@
+//! Sends what the claims of the parts need, once every client is served.
+
+use std::time::Duration;
+
+use results::internal::{Asking, Awaited, ClientsSeen, OpenCall, PartsNeed, Questions, forgotten_calls};
+use results::nemesis::NemesisLog;
+use workloads::generator::per_second;
+use workloads::{Capability, Generator, GeneratorExt};
+
+use super::RecoveryPhase;
+use super::rare_reads::WithRareReads;
+use super::until_settled::{Claims, UntilSettled};
+use crate::engine::gather::{Claim, Extension, HealedRun, Inquiry};
+use crate::engine::load::backlog::HeldBack;
+use crate::engine::load::{Load, LoadError};
+
+struct Parts<'a> {
+    phase: &'a RecoveryPhase<'a>,
+    claims: Claims<'a>,
+    asking: Asking<'a>,
+    requests: WithRareReads<'a, HeldBack<Box<dyn Generator>>>,
+    seen: &'a mut ClientsSeen,
+    /// Those that may explain the open calls.
+    faults: NemesisLog,
+    has_fewer_clients: bool,
+}
+
+impl Parts<'_> {
+    fn note_open_calls(&mut self, timed_out_by: u64) {
+        let mut calls = self.claims.open_calls();
+        self.faults = self.claims.faults_of(&calls);
+        let forgotten = forgotten_calls(&calls, &self.faults).into_iter();
+        let young: Vec<OpenCall> = forgotten.filter(|call| call.span.1 > timed_out_by).cloned().collect();
+        calls.retain(|call| !young.contains(call));
+        self.seen.open_calls = calls;
+    }
+}
+
+impl Inquiry for Parts<'_> {
+    type Need = PartsNeed;
+
+    const EXTENSIONS: &'static [Extension] = &[Extension::IdleMachineAndTimeout, Extension::FewerClients];
+
+    fn claim(&mut self) -> Claim<PartsNeed> {
+        let recorder = self.phase.run.recorder;
+        match recorder.ledger(|ledger| self.asking.next(ledger, recorder.now(), self.seen)).flatten() {
+            Some(need) => Claim::Open(need),
+            None if self.seen.has_broken_part(&self.faults) => Claim::Broken(Awaited::Recovery),
+            None => Claim::Settled,
+        }
+    }
+
+    async fn serve(&mut self, need: PartsNeed, load: &mut Load) -> Result<(), LoadError> {
+        let HealedRun { plan, recorder, .. } = self.phase.run;
+        match need {
+            PartsNeed::Requests { until } => {
+                let limit = Duration::from_nanos(until.saturating_sub(recorder.now()));
+                let mut requests = UntilSettled::new(&mut self.requests, self.claims, until);
+                self.phase.run_for(limit, load, &mut requests, None).await
+            }
+            PartsNeed::OpenCalls { timed_out_by } => {
+                self.note_open_calls(timed_out_by);
+                Ok(())
+            }
+            PartsNeed::SlowRequests { count, rate } => {
+                let interval = per_second(rate);
+                tokio::time::sleep(interval).await;
+                let limit = interval * count as u32 + plan.op_timeout;
+                self.phase
+                    .run_for(limit, load, &mut (&mut self.requests).limit(count).delay(interval), None)
+                    .await
+            }
+        }
+    }
+
+    fn extend(&mut self, more: Duration, how: Extension) {
+        self.asking = Asking::new(self.claims.questions, more, self.phase.run.recorder.now());
+        self.has_fewer_clients = how == Extension::FewerClients;
+    }
+}
+
+impl RecoveryPhase<'_> {
+    /// Puts what the parts have shown into `seen`. Returns the faults that may explain its open calls.
+    pub(super) async fn await_parts(
+        &self,
+        load: &mut Load,
+        generator: Box<dyn Generator>,
+        exempt: &[String],
+        limit: Duration,
+        seen: &mut ClientsSeen,
+    ) -> Result<NemesisLog, LoadError> {
+        let HealedRun { plan, runner, recorder, .. } = self.run;
+        let adds_reads =
+            plan.has_own_code() && plan.custom.is_none() && plan.workload.requires() == [Capability::Set];
+        let questions = Questions { exempt, rate: plan.rate, time_limit: plan.time_limit, adds_reads };
+        let claims = Claims { run: self.run, questions };
+        let mut inquiry = Parts {
+            phase: self,
+            claims,
+            asking: Asking::new(questions, limit, recorder.now()),
+            requests: WithRareReads::new(HeldBack::new(generator, plan, &runner.parts, 0), claims),
+            seen,
+            faults: NemesisLog::default(),
+            has_fewer_clients: false,
+        };
+        self.run.gather(&mut inquiry, load).await?;
+        let Parts { seen, faults, has_fewer_clients, .. } = inquiry;
+        if has_fewer_clients && !seen.has_broken_part(&faults) {
+            seen.served_after_shedding = Some(plan.first_clients);
+        }
+        Ok(faults)
+    }
+}

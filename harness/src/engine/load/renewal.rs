@@ -1,0 +1,69 @@
+//! Lets some clients of existing servers connect anew, as the processes of an application come and go.
+//!
+//! A balancer or a name can send new connections elsewhere than the old ones, and a server can refuse them.
+
+use checkers::{Event, EventType};
+use workloads::Capability;
+
+use crate::engine::plan::Plan;
+use crate::engine::plan::connections::RENEWING_CLIENTS;
+
+/// With this, servers with up to two fronts get at most four further connections a second, each to a few of them.
+const LIFETIME_NS: u64 = 500_000_000;
+/// The first operation on a connection has no latency to judge, so others must follow it.
+const MIN_OPERATIONS: u32 = 3;
+
+#[derive(Clone, Copy, Default)]
+struct Connection {
+    opened_at: u64,
+    operations: u32,
+    /// A new client could not release them.
+    locks: u32,
+}
+
+/// The connections of the first threads.
+#[derive(Default)]
+pub(in crate::engine) struct Renewal(Vec<Connection>);
+
+impl Renewal {
+    pub(in crate::engine) fn of(plan: &Plan) -> Self {
+        // The user's operations, a watch and a leader's term may need their session.
+        let needs_session = plan.custom.is_some()
+            || plan
+                .workload
+                .requires()
+                .iter()
+                .any(|it| [Capability::Watch, Capability::Election].contains(it));
+        if plan.endpoints.is_empty() || plan.has_client_program() || needs_session {
+            return Renewal::default();
+        }
+        let usual = (plan.concurrency / 2).clamp(1, RENEWING_CLIENTS) as usize;
+        // Each front needs one, if that leaves a client that keeps its connection.
+        let fronts = Some(plan.fronts.len()).filter(|count| *count < plan.concurrency as usize);
+        Renewal(vec![Connection::default(); usual.max(fronts.unwrap_or(0))])
+    }
+
+    pub(in crate::engine) fn clients(&self) -> Vec<u32> {
+        (0..self.0.len() as u32).collect()
+    }
+
+    /// Takes each completion, and returns whether the thread goes on with a new client.
+    pub(super) fn is_due(&mut self, thread: u32, completion: &Event) -> bool {
+        let Some(connection) = self.0.get_mut(thread as usize) else { return false };
+        connection.operations += 1;
+        match (completion.event_type, completion.f.as_str()) {
+            (EventType::Ok, "acquire") => connection.locks += 1,
+            (_, "release") => connection.locks = connection.locks.saturating_sub(1),
+            _ => {}
+        }
+        let is_old =
+            connection.operations >= MIN_OPERATIONS && completion.time >= connection.opened_at + LIFETIME_NS;
+        let is_idle =
+            connection.locks == 0 && (completion.event_type == EventType::Ok || completion.f == *"acquire");
+        let is_due = is_old && is_idle || completion.event_type == EventType::Info;
+        if is_due {
+            *connection = Connection { opened_at: completion.time, ..Connection::default() };
+        }
+        is_due
+    }
+}

@@ -1,0 +1,132 @@
+//! Says what a run must ask after its clients are served again, until the claim of each part is settled.
+//!
+//! This is a pure state machine. Its times are those of the history, in ns.
+
+use std::time::Duration;
+
+use super::parts::Demands;
+use crate::evidence::ledger::Ledger;
+use crate::evidence::thresholds::asking::{
+    MAX_EXTENSIONS, MAX_ROUNDS, MAX_TIME_FOR_THEM, MIN_REQUESTS, MIN_SLOW_RATE, PAST_THE_LIMIT, SLOW_BATCHES,
+    STREAK_DIVISOR,
+};
+use crate::record::recovery_wait::{ClientsSeen, Counted};
+
+/// What a run wants to know about its parts.
+#[derive(Clone, Copy)]
+pub struct Questions<'a> {
+    /// The nodes whose clients need not be served.
+    pub exempt: &'a [String],
+    /// The rate of the load, or 0.
+    pub rate: f64,
+    /// Its usual length.
+    pub time_limit: Duration,
+    /// Whether it reads so seldom that the run adds reads of its own.
+    pub adds_reads: bool,
+}
+
+impl Questions<'_> {
+    /// Returns whether more requests could settle the claim of a part.
+    pub fn are_open(&self, ledger: &Ledger, now: u64) -> bool {
+        let for_requests = Duration::from_secs_f64((MIN_REQUESTS / self.rate).min(MAX_TIME_FOR_THEM));
+        let for_streak = for_requests.max(self.time_limit / STREAK_DIVISOR).as_nanos() as u64;
+        let demands =
+            if now < ledger.served_again_at() + for_streak { Demands::Streak } else { Demands::Answer };
+        self.adds_reads && ledger.has_few_good_reads(self.exempt) || ledger.is_open(demands, self.exempt, now)
+    }
+}
+
+/// What could settle the claim of a part.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[allow(missing_docs)]
+pub enum PartsNeed {
+    /// The load, while the [`Questions`] are open, and at most until this time.
+    Requests { until: u64 },
+    /// The calls of kept library objects that have been open since this time or longer. A later one may still return.
+    OpenCalls { timed_out_by: u64 },
+    /// So many requests at a lower rate, because our own load can use up the burst of a rate limit.
+    SlowRequests { count: u64, rate: f64 },
+}
+
+#[derive(Clone, Copy)]
+enum Stage {
+    /// A request that was still under way at the end of a round can fail, and open a claim again.
+    Rounds(u32),
+    /// A rare assertion may need longer to fail once past the limit.
+    Assertions,
+    /// A part whose requests hang may have had too few.
+    Extensions(u32),
+    Overload,
+    /// So many batches were sent at this rate.
+    Slowly(usize, f64),
+    Over,
+}
+
+/// One wait for the parts, under one limit.
+pub struct Asking<'a> {
+    questions: Questions<'a>,
+    limit: u64,
+    end: u64,
+    stage: Stage,
+    counted_at: u64,
+}
+
+impl<'a> Asking<'a> {
+    /// Begins at `now`.
+    pub fn new(questions: Questions<'a>, limit: Duration, now: u64) -> Self {
+        let limit = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX).saturating_add(PAST_THE_LIMIT);
+        Asking { questions, limit, end: now.saturating_add(limit), stage: Stage::Rounds(0), counted_at: now }
+    }
+
+    /// Returns the next need, once the previous one is served. What the parts have shown goes into `seen`.
+    pub fn next(&mut self, ledger: &Ledger, now: u64, seen: &mut ClientsSeen) -> Option<PartsNeed> {
+        let exempt = self.questions.exempt;
+        let after_limit = now.saturating_add(self.limit);
+        let (stage, need) = match self.stage {
+            Stage::Rounds(done) if done == 0 || self.needs_round(done, ledger, now) => {
+                (Stage::Rounds(done + 1), Some(PartsNeed::Requests { until: self.end }))
+            }
+            Stage::Rounds(_) => (Stage::Assertions, None),
+            Stage::Assertions => {
+                let until = ledger.assertions_stop_at().min(after_limit);
+                (Stage::Extensions(0), (now < until).then_some(PartsNeed::Requests { until }))
+            }
+            Stage::Extensions(done) if done < MAX_EXTENSIONS && ledger.lacks_requests(exempt, now) => {
+                (Stage::Extensions(done + 1), Some(PartsNeed::Requests { until: after_limit }))
+            }
+            Stage::Extensions(_) => {
+                self.counted_at = now;
+                seen.parts = Some(ledger.notable_parts(exempt, now));
+                seen.counted =
+                    Some(Counted { until: now, exempt: exempt.to_vec(), layout: ledger.layout().clone() });
+                seen.served_at_rate = None;
+                (
+                    Stage::Overload,
+                    Some(PartsNeed::OpenCalls { timed_out_by: now.saturating_sub(self.limit / 2) }),
+                )
+            }
+            Stage::Overload => {
+                let share = ledger.share_under_overload(exempt, self.counted_at).unwrap_or(0.0);
+                let rate = (share * self.questions.rate / 2.0).floor();
+                (if rate < MIN_SLOW_RATE { Stage::Over } else { Stage::Slowly(0, rate) }, None)
+            }
+            Stage::Slowly(done, _) if ledger.streak(exempt, now) < SLOW_BATCHES[..done].iter().sum() => {
+                (Stage::Over, None)
+            }
+            Stage::Slowly(done, rate) if let Some(&count) = SLOW_BATCHES.get(done) => {
+                (Stage::Slowly(done + 1, rate), Some(PartsNeed::SlowRequests { count, rate }))
+            }
+            Stage::Slowly(_, rate) => {
+                seen.served_at_rate = Some(rate);
+                (Stage::Over, None)
+            }
+            Stage::Over => return None,
+        };
+        self.stage = stage;
+        need.or_else(|| self.next(ledger, now, seen))
+    }
+
+    fn needs_round(&self, done: u32, ledger: &Ledger, now: u64) -> bool {
+        done < MAX_ROUNDS && now < self.end && self.questions.are_open(ledger, now)
+    }
+}

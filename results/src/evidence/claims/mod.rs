@@ -1,0 +1,46 @@
+//! What the evidence shows about a recovery, and what a run still needs to ask.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `waits` | **start here**: what each kind of wait shows |
+//! | `parts`, `sample` | whether each operation and address works as it did before the faults |
+//! | `asking` | the requests that a run sends until that is settled |
+//! | `delivery` | whether a service has stopped delivering |
+//! | `calls` | the calls of a library that never returned |
+//! | `unseen` | the parts about which a run claims nothing, because it saw them neither work nor fail |
+
+pub(crate) mod asking;
+pub(crate) mod calls;
+pub(crate) mod delivery;
+pub(crate) mod parts;
+pub(crate) mod sample;
+pub(crate) mod unseen;
+mod waits;
+
+use checkers::History;
+
+use super::ledger::Ledger;
+use crate::record::check_results::Recovery;
+use crate::record::nemesis::NemesisLog;
+use crate::record::nemesis::events::Payload;
+use crate::record::recovery_wait::{RecoveryWait, Sought};
+
+/// Reads the nemesis events of a history. The parts of a run are counted again, so that a correction of the counting
+/// also reaches a stored run.
+pub fn counted_log(history: &History) -> NemesisLog {
+    let mut log = NemesisLog::of(history);
+    // A run counts its parts in one wait.
+    let counted =
+        log.marks.iter().enumerate().filter(|(_, mark)| mark.f == Recovery::NAME).find_map(|(at, mark)| {
+            let RecoveryWait { seconds, awaited: Sought::Clients(seen) } = RecoveryWait::of(mark)? else {
+                return None;
+            };
+            Some((at, seconds, seen.counted.clone()?, seen))
+        });
+    if let Some((at, seconds, counted, mut seen)) = counted {
+        let ledger = Ledger::at(counted.until, history, &log, counted.layout);
+        seen.parts = Some(ledger.notable_parts(&counted.exempt, counted.until));
+        RecoveryWait { seconds, awaited: Sought::Clients(seen) }.replace_in(&mut log.marks[at]);
+    }
+    log
+}

@@ -1,0 +1,165 @@
+//! Finds the requests that were due while a frozen server kept every client waiting.
+//!
+//! A client that waits sends nothing else, so a few slow requests stand for all that users would have sent. Requests
+//! that are slow each by itself also keep the clients busy, but that queue is ours, and they do not end together.
+
+use checkers::internal::cold;
+
+use super::{Request, ServiceRecord};
+use crate::evidence::thresholds::SECOND;
+use crate::evidence::thresholds::freezes::{LOOSELY_TOGETHER, TOGETHER};
+use crate::record::topology::ShardsEvent;
+
+/// Bounds the memory if the server was frozen nearly all the time.
+const MAX_UNSENT: usize = 1 << 20;
+
+/// The waits that count as freezes.
+#[derive(Clone, Copy)]
+pub(crate) enum Freezes {
+    /// Those of several clients.
+    Certain,
+    /// Also those of a node's only client, which cannot tell a freeze from a slow request.
+    Possible,
+}
+
+/// A request that no client was free to send. Times are in ns.
+#[derive(Clone, Copy)]
+pub(crate) struct Unsent {
+    pub(super) due: u64,
+    pub(super) answered: u64,
+    /// The index of a request that waited in its place.
+    pub(super) witness: usize,
+}
+
+/// A time in which every client of the service, or of one node, waited.
+struct Freeze {
+    from: u64,
+    to: u64,
+    /// When the server answered again.
+    answered: u64,
+    witness: usize,
+    /// Whether all clients waited for one shard.
+    is_of_shard: bool,
+}
+
+/// `sent` are the requests of the load, in order.
+pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freezes) -> Vec<Unsent> {
+    // At full speed, nothing is due.
+    let Some(rate) = record.plan.rate.filter(|rate| *rate > 0.0) else { return Vec::new() };
+    let clients = record.clients;
+    let span = sent.first().zip(sent.last()).map_or(0, |(first, last)| last.from - first.from);
+    let of_all = freezes(record, sent, which, clients, |_| true);
+    let frozen: u64 = of_all.iter().map(|freeze| freeze.to - freeze.from).sum();
+    // A workload or too few clients can keep the load below its rate.
+    let usual_interval = span.saturating_sub(frozen) / sent.len().max(1) as u64;
+    let interval = usual_interval.max((SECOND as f64 / rate) as u64).max(1);
+    let shards =
+        ShardsEvent::at(record.log, u64::MAX).map_or(1, |it| it.layout.primaries.len().max(1) as u64);
+    let mut unsent = Vec::new();
+    let mut add = |freeze: &Freeze, interval: u64, counted: &[Freeze]| {
+        let Freeze { from, to, answered, witness, is_of_shard } = *freeze;
+        // The other shards would have answered their requests.
+        let interval = interval.saturating_mul(if is_of_shard { shards } else { 1 });
+        let is_counted = |due: &u64| {
+            counted.get(counted.partition_point(|it| it.to <= *due)).is_some_and(|it| it.from <= *due)
+        };
+        let times =
+            (from.saturating_add(interval)..to).step_by(interval as usize).take(MAX_UNSENT - unsent.len());
+        unsent.extend(times.filter(|due| !is_counted(due)).map(|due| Unsent { due, answered, witness }));
+    };
+    of_all.iter().for_each(|freeze| add(freeze, interval, &[]));
+    // Our other clients take over the requests of a frozen node, but its users cannot. A database's client may.
+    let nodes = record.plan.roles.first().filter(|role| role.is_own).map_or(0, |role| role.nodes.len());
+    for node in (0..nodes).filter(|_| nodes > 1) {
+        let its_clients = (node..clients).step_by(nodes).count();
+        for freeze in
+            freezes(record, sent, which, its_clients, |request| request.client as usize % nodes == node)
+        {
+            add(&freeze, interval.saturating_mul(nodes as u64), &of_all);
+        }
+    }
+    if nodes > 1 {
+        even_out(sent, &mut unsent, nodes, clients);
+    }
+    unsent
+}
+
+/// The clients of a slow node send few requests, but users send it as many as the others. Those would fare alike.
+fn even_out(sent: &[Request<'_>], unsent: &mut Vec<Unsent>, nodes: usize, clients: usize) {
+    let mut by_node = vec![Vec::new(); nodes];
+    let as_due =
+        sent.iter().enumerate().map(|(witness, it)| Unsent { due: it.from, answered: it.to, witness });
+    for request in as_due.chain(unsent.iter().copied()) {
+        by_node[sent[request.witness].client as usize % nodes].push(request);
+    }
+    let per_client = |node: usize| by_node[node].len() / (node..clients).step_by(nodes).count().max(1);
+    let Some(busiest) = (0..nodes).max_by_key(|node| per_client(*node)) else { return };
+    for node in (0..nodes).filter(|node| 2 * per_client(*node) < per_client(busiest)) {
+        let own = &by_node[node];
+        let missing = by_node[busiest].len().saturating_sub(own.len());
+        let copies = (0..missing).filter_map(|number| own.get(number * own.len() / missing));
+        let counts = |it: &&Unsent| sent[it.witness].is_served() && sent[it.witness].has_latency();
+        unsent.extend(copies.filter(counts));
+    }
+}
+
+/// Returns the times in which all of these clients waited.
+fn freezes(
+    record: &ServiceRecord<'_>,
+    sent: &[Request<'_>],
+    which: Freezes,
+    clients: usize,
+    is_theirs: impl Fn(&Request<'_>) -> bool,
+) -> Vec<Freeze> {
+    let witnesses = match which {
+        Freezes::Possible if clients == 1 => 1,
+        _ => (clients / 2).max(2),
+    };
+    if clients < witnesses {
+        return Vec::new();
+    }
+    let longest_wait = record.plan.op_timeout_ms.map_or(u64::MAX, |ms| ms.saturating_mul(1_000_000));
+    // An error is an answer too, unless it is a timeout. A client program's comes a little early.
+    let is_answered = |it: &&Request<'_>| it.is_served() || it.latency() < longest_wait / 10 * 7;
+    let answered = record.requests().iter().filter(|it| is_theirs(it)).filter(is_answered);
+    let mut answers = Vec::from_iter(answered.map(|request| request.to));
+    answers.sort_unstable();
+    let mut waiting: Vec<usize> = Vec::new();
+    let mut freezes: Vec<Freeze> = Vec::new();
+    for (index, request) in sent.iter().enumerate().filter(|(_, request)| is_theirs(request)) {
+        waiting.retain(|other| sent[*other].to > request.from);
+        waiting.push(index);
+        // A request on a further connection shows by itself how those after it would fare.
+        if let Some(last) = freezes.last_mut() {
+            last.to = last.to.min(request.from);
+        }
+        if waiting.len() < clients {
+            continue;
+        }
+        let to = waiting.iter().map(|it| sent[*it].to).min().unwrap_or(request.to);
+        let next_answer = answers.get(answers.partition_point(|time| *time < to)).copied();
+        let answered = next_answer.unwrap_or(to).min(request.from.saturating_add(longest_wait)).max(to);
+        let wait = answered - request.from;
+        let stagger = request.from - sent[waiting[0]].from;
+        let part = if stagger <= wait / TOGETHER { LOOSELY_TOGETHER } else { TOGETHER };
+        let tolerance = (stagger / 2).max(wait / part).min(wait);
+        let mut held = waiting.clone();
+        held.retain(|it| {
+            let Request { is_timed, is_blocking, to, .. } = sent[*it];
+            is_timed && !is_blocking && to <= answered.saturating_add(tolerance)
+        });
+        if held.len() >= witnesses {
+            cold::sort_by_key(&mut held, |it| sent[*it].latency());
+            let is_of_shard =
+                request.shard.is_some() && waiting.iter().all(|it| sent[*it].shard == request.shard);
+            freezes.push(Freeze {
+                is_of_shard,
+                from: request.from,
+                to,
+                answered,
+                witness: held[held.len() - 1],
+            });
+        }
+    }
+    freezes
+}
