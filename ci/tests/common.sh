@@ -16,7 +16,8 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) + 1))}
 
 # The integration tests that ci/quick-test runs. The unit tests cover the other crates.
 export QUICK_TARGETS="--test=canary --test=failures --test=tidy"
-# The unit tests that it leaves to ci/test: one takes minutes, and the others need junitparser or OpenSSH.
+# The unit tests that it leaves to ci/test: two take minutes, and the others need junitparser or OpenSSH.
+export LABORATORY=drivers::laboratory::
 export REFERENCE_TABLE=every_workload_judges_every_reference_store
 export JUNIT_TESTS=suite::output_tests::
 export SSH_TESTS=ssh::user_config::

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use checkers::History;
 use checkers::initial::Initial;
-use results::internal::{Record, before_loss, counted_log, judge};
+use results::internal::{Record, StoredPlan, before_loss, counted_log, judge};
 use results::nemesis::events::phase;
 use results::run_results::RunResults;
 
@@ -60,7 +60,7 @@ pub fn check_history(input: CheckInput<'_>) -> CheckOutput {
 
 pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> CheckOutput {
     let history = input.history;
-    let log = counted_log(history);
+    let log = counted_log(history, &StoredPlan::read(&input.plan));
     let is_finished = log.phases.iter().any(|phase| phase.name == phase::DONE);
     let before_loss = input.is_run.then(|| before_loss(history, &log)).flatten();
     // A new binding, because `before_loss` does not live as long as the caller's history.

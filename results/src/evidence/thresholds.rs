@@ -50,7 +50,7 @@ pub(crate) mod shares {
     /// A sample is worse if its share of failures has grown by this factor, and by this much more.
     pub(crate) const GROWTH: f64 = 1.5;
     pub(crate) const MARGIN: f64 = 0.04;
-    /// The logarithm of the likelihood ratio that proves a change. A steady share reaches it once in 10,000.
+    /// Evidence is the logarithm of a likelihood ratio. This proves a change: a steady share reaches it once in 10,000.
     pub(crate) const PROOF_OF_SHARE: f64 = 7.0;
     /// So many answers in a row show that a part works. One that fails a fifth of its requests gives them once in 800.
     pub(crate) const FULL_STREAK: u64 = 30;
@@ -60,11 +60,11 @@ pub(crate) mod shares {
     pub(crate) const ODDS_AGAINST_LUCK: f64 = 1000.0;
     /// So many requests show a share of failures.
     pub(crate) const SAMPLE: u64 = 40;
-    /// The same for a part that has stopped. A steady share reaches it about once in 1,000.
+    /// The evidence that proves that a part has stopped. A steady share reaches it about once in 1,000.
     pub(crate) const PROOF_OF_SILENCE: f64 = 5.0;
-    /// Below this, more requests after the faults cannot make up for too few before them.
+    /// Below this evidence, more requests after the faults cannot make up for too few before them.
     pub(crate) const NO_PROOF_POSSIBLE: f64 = 5.0;
-    /// From this on, further requests are worth their time. A steady share reaches it about once in 80.
+    /// From this evidence on, further requests are worth their time. A steady share reaches it about once in 80.
     pub(crate) const SUSPICION: f64 = 2.5;
     /// An address that never failed before has turned if it fails this share, four times that of steady errors.
     pub(crate) const OFTEN: f64 = 0.2;

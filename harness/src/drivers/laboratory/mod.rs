@@ -111,7 +111,7 @@ fn measure() {
         score.add(&trial);
         if std::env::var_os("STORMGLASS_TRACES").is_some() {
             println!(
-                "TRACE {} {:x} {} {}",
+                "trace {} {:x} {} {}",
                 trial.case.seed, trial.trace, trial.results.exit_code, trial.results.reason
             );
         }

@@ -24,11 +24,16 @@ use crate::record::check_results::Recovery;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::Payload;
 use crate::record::recovery_wait::{RecoveryWait, Sought};
+use crate::record::stored_plan::StoredPlan;
 
 /// Reads the nemesis events of a history. The parts of a run are counted again, so that a correction of the counting
 /// also reaches a stored run.
-pub fn counted_log(history: &History) -> NemesisLog {
+pub fn counted_log(history: &History, plan: &StoredPlan) -> NemesisLog {
     let mut log = NemesisLog::of(history);
+    // A file without its run may be an export, whose errors lack the fields that gave them their class.
+    if plan.backend.is_empty() {
+        return log;
+    }
     // A run counts its parts in one wait.
     let counted =
         log.marks.iter().enumerate().filter(|(_, mark)| mark.f == Recovery::NAME).find_map(|(at, mark)| {

@@ -95,7 +95,7 @@ fn read<'a>(history: &History, crash: &'a Crash, new_lines: &'a str) -> Exit<'a>
 
 /// Reads the nemesis events of a history, and gives each crash the excuse that the rules allow.
 pub fn judged_log(history: &History, plan: &StoredPlan) -> NemesisLog {
-    let mut log = counted_log(history);
+    let mut log = counted_log(history, plan);
     let excuses: Vec<Option<Excuse>> = all(history, &log, plan).into_iter().map(|exit| exit.excuse).collect();
     for (crash, excuse) in log.crashes.iter_mut().zip(excuses) {
         crash.excuse = excuse.map(|excuse| excuse.reason);

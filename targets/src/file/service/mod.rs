@@ -16,10 +16,10 @@
 //! | The nodes among which a fault selects | `harness/src/faults/place.rs`, from `harness/src/engine/plan/faults/places.rs` |
 //! | Restart policies and the fault `crash` | `harness/src/faults/runner/restarts.rs` |
 //! | Resets and late requests between roles, on TCP segments | `harness/network/src/switch/connections.rs` |
-//! | The reports of job functions, which arrive on the clients' network and so escape faults between nodes | `harness/src/engine/run/jobs.rs` |
+//! | The reports of job functions, which arrive on the clients' network and so escape faults between nodes | `harness/src/engine/gather/job_reports.rs` |
 //! | Holding a worker inside a job until its fault | `harness/src/faults/runner/job_gate.rs` |
-//! | What each client and worker has done since a fault, and the test of a silent worker | `harness/src/faults/runner/parts/`, set up by `harness/src/engine/run/parts.rs` |
-//! | New elements before the load and after healing, and the rate that follows the backlog | `harness/src/engine/run/{first_delivery,backlog}.rs`, `harness/src/engine/run/final_reads/{fresh,workers}.rs` |
+//! | What each client and worker has done since a fault, and the test of a silent worker | `harness/src/faults/runner/parts/`, set up by `harness/src/engine/gather/parts.rs` |
+//! | New elements before the load and after healing, and the rate that follows the backlog | `harness/src/engine/gather/first_delivery.rs`, `harness/src/engine/load/backlog.rs`, `harness/src/engine/gather/final_reads/{fresh,workers}.rs` |
 //! | Keeping a client's library object, or watching one | `targets/src/client_program/kept.rs`, `harness/src/engine/run/witness.rs` |
 //! | The life of each job, and its picture | `checkers/src/invariants/jobs/`, `results/src/outputs/report/scene/jobs.rs` |
 
