@@ -255,7 +255,7 @@ class RealStages(unittest.TestCase):
                 continue
             command = command.replace("--workspace", "--release -p harness")
             binary, _, arguments = command.partition(" -- ")
-            if "cargo test" in binary and (words := set(shlex.split(arguments)) - {"--ignored"}):
+            if "cargo test" in binary and (words := set(shlex.split(arguments)) - {"--ignored", "--nocapture"}):
                 skipped = {word.removeprefix("--skip=") for word in words if word.startswith("--skip=")}
                 selected = {word for word in words if not word.startswith("--skip=")}
                 selections.setdefault((binary, "--ignored" in arguments), []).append((selected, skipped))
