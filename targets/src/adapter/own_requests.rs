@@ -46,6 +46,9 @@ pub trait OwnRequests: Send + Sync {
     /// Logs in once more, and returns why that failed.
     async fn login_error(&self, to: Destination<'_>) -> Option<LoginError>;
 
+    /// Returns whether the clients can go on with the session of another login, if that ends their own.
+    fn can_replace_session(&self) -> bool;
+
     /// Returns whether the clients of a store send the HTTP requests of the file.
     fn has_http_rules(&self) -> bool;
 

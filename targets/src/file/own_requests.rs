@@ -76,6 +76,10 @@ impl OwnRequests for FileTarget {
         self.sender(to).ok()?.login_error().await
     }
 
+    fn can_replace_session(&self) -> bool {
+        self.definition.client.session.is_replaceable()
+    }
+
     fn has_http_rules(&self) -> bool {
         self.definition.client.http().is_some()
     }

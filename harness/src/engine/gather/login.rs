@@ -1,7 +1,10 @@
 //! Sees whether a new user could log in after the faults. This comes last, because a login may end the old session.
+//!
+//! A second login can fail by its nature, as with a one-time code. So the run tries one before the faults too.
 
 use std::time::Duration;
 
+use machines::nodes::Cluster;
 use results::internal::Sought;
 use results::internal::thresholds::clients::LOGIN_STREAK;
 use targets::internal::{Destination, LoginError, OwnRequests};
@@ -9,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Claim, Extension, HealedRun, Inquiry, waits};
 use crate::engine::load::{Load, LoadError};
+use crate::engine::plan::Plan;
 
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -62,13 +66,31 @@ impl Inquiry for Logins<'_> {
     }
 }
 
+/// Returns the requests of the target, if the run has faults after which to test a login.
+fn requests_of(plan: &Plan) -> Option<&dyn OwnRequests> {
+    let has_faults = !plan.schedule.steps.is_empty() && plan.gathers_evidence;
+    plan.target.capabilities().own_requests.filter(|_| has_faults)
+}
+
+/// Returns the error of a second login before the faults, if it keeps failing at every node.
+pub(in crate::engine) async fn error_before_faults(plan: &Plan, cluster: &Cluster) -> Option<String> {
+    let requests = requests_of(plan).filter(|requests| requests.can_replace_session())?;
+    let mut error = None;
+    // A service can fail a request now and then.
+    for home in (0..cluster.serving().len()).flat_map(|home| [home; 2]) {
+        let to = Destination { cluster: cluster.addresses(), home, options: &plan.options };
+        match tokio::time::timeout(plan.op_timeout, requests.login_error(to)).await {
+            Ok(Some(LoginError::Failed(failure))) => error = Some(failure),
+            Ok(None | Some(LoginError::Refused(_))) | Err(_) => return None,
+        }
+    }
+    error
+}
+
 impl HealedRun<'_> {
     pub(in crate::engine) async fn log_in_again(self, load: &mut Load) -> Result<(), LoadError> {
         let HealedRun { plan, cluster, recorder, progress, interrupt, .. } = self;
-        let has_faults = !plan.schedule.steps.is_empty() && plan.gathers_evidence;
-        let Some(requests) = plan.target.capabilities().own_requests.filter(|_| has_faults) else {
-            return Ok(());
-        };
+        let Some(requests) = requests_of(plan) else { return Ok(()) };
         let parts = recorder.ledger(|ledger| ledger.parts(&[], 0)).unwrap_or_default();
         let was_flawless = parts.first().is_some_and(|service| service.before_faults.failed == 0);
         let nodes = cluster.serving();

@@ -19,7 +19,7 @@ pub(super) mod final_reads;
 pub(super) mod first_delivery;
 pub(super) mod job_reports;
 pub(super) mod listing;
-mod login;
+pub(super) mod login;
 pub(super) mod parts;
 pub(crate) mod recovery;
 pub(super) mod waits;

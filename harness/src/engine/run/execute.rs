@@ -360,6 +360,7 @@ impl Phases<'_> {
             }
         }
 
+        let can_log_in_again = self.try_second_login().await;
         self.open_ledger();
         self.note_topology().await;
         let mut load = self.start_load();
@@ -480,7 +481,7 @@ impl Phases<'_> {
             };
             finals.run(&mut load, reads).await?;
         }
-        if recovered && unhealed.lost.is_empty() {
+        if recovered && can_log_in_again && unhealed.lost.is_empty() {
             run.log_in_again(&mut load).await?;
         }
         if let Some(witness) = witness.filter(|_| !self.interrupt.is_raised())

@@ -108,6 +108,14 @@ fn an_old_session_does_not_cover_for_a_broken_login_but_a_new_one_may_be_throttl
 }
 
 #[test]
+fn a_second_login_that_never_works_proves_nothing() {
+    let Some(dir) = project("db-1") else { return };
+    dir.file("target.toml", &format!("{}login = {{ post = '/login' }}", TARGET.replace("count = 2", "")));
+    let ended = run(&dir, "target.toml --opt flaw=one-time-code --schedule kill.json -t 4s -r 30 -c 2");
+    assert_says(&ended.with_code(0), "a second login fails without any fault");
+}
+
+#[test]
 fn steady_errors_and_a_standby_that_takes_over_pass() {
     for flaw in ["steady-errors", "standby"] {
         let Some((_dir, ended)) = api(flaw, "") else { return };

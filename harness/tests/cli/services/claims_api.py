@@ -70,6 +70,8 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body.encode())
 
     def answer(self, command, is_change):
+        if self.path == "/login" and FLAW == "one-time-code":
+            return self.reply(401 if next(logins) else 200, Set_Cookie=SESSION)
         if self.path == "/login" and has_lost_db and NODE == "api-2":
             if FLAW == "login":
                 return self.reply(200 if next(logins) % 2 else 401, Set_Cookie=SESSION)

@@ -356,6 +356,10 @@ impl OwnRequests for AttachedTarget {
         inner.login_error(Destination { cluster: &self.servers(to.cluster), home: to.home, options }).await
     }
 
+    fn can_replace_session(&self) -> bool {
+        self.inner().capabilities().own_requests.is_some_and(OwnRequests::can_replace_session)
+    }
+
     fn has_http_rules(&self) -> bool {
         self.inner().capabilities().own_requests.is_some_and(OwnRequests::has_http_rules)
     }

@@ -148,7 +148,7 @@ impl Sender {
         Ok(*logins)
     }
 
-    /// Repeats the login for this sender alone.
+    /// Repeats the login, although the session has not ended.
     pub(in crate::file) async fn login_error(&mut self) -> Option<LoginError> {
         let session = Arc::clone(&self.around.session);
         let mut kept = Kept::default();
@@ -172,6 +172,12 @@ impl Sender {
                     LoginError::Refused(error)
                 });
             }
+        }
+        // This may have ended the old session.
+        if session.is_replaceable() {
+            let mut logins = session.logins.lock().await;
+            session.share(kept);
+            *logins += 1;
         }
         None
     }

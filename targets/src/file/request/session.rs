@@ -9,7 +9,7 @@ use workloads::internal::{Field, Parsed, Text};
 use super::read::named_texts;
 use super::render::{COOKIES, Kept};
 use super::reply::{ANSWER_NAMES, Reply};
-use super::{Purpose, Request, cookies};
+use super::{Purpose, Request, Way, cookies};
 use crate::file::template::{Scope, Templates};
 
 pub(in crate::file) const FIELDS: [&str; 5] = ["base", "headers", "login", "logged_out", "once"];
@@ -54,6 +54,11 @@ pub(in crate::file) fn names_secret(name: &str) -> bool {
 }
 
 impl Session {
+    /// Returns whether a repeated login gives the clients all they need. What `once` has set may belong to the first.
+    pub(in crate::file) fn is_replaceable(&self) -> bool {
+        self.once.is_empty() && self.login.iter().all(|step| matches!(step.way, Way::Http(_)))
+    }
+
     pub(in crate::file) fn read(client: &Field) -> Parsed<Self> {
         let mut login = Request::list(client, "login", Purpose::Setup)?;
         login.iter_mut().for_each(|step| step.is_anonymous = true);

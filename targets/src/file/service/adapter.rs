@@ -294,6 +294,10 @@ impl OwnRequests for ServiceTarget {
         self.front.login_error(Destination { cluster, home: to.home, options }).await
     }
 
+    fn can_replace_session(&self) -> bool {
+        self.front.can_replace_session()
+    }
+
     fn has_http_rules(&self) -> bool {
         self.front.has_http_rules()
     }

@@ -5,6 +5,7 @@ use results::nemesis::NemesisLog;
 use workloads::{Generator, GeneratorExt, WorkloadOptions};
 
 use super::Phases;
+use crate::engine::gather::login;
 
 impl Phases<'_> {
     /// Returns the final reads, which cover every key that was written.
@@ -27,6 +28,15 @@ impl Phases<'_> {
     pub(super) fn has_broken_part(&self) -> bool {
         let history = self.plan.custom.as_ref().and_then(|_| self.recorder.history());
         history.is_some_and(|history| recorded_recovery(&NemesisLog::of(&history)).recovered == Some(false))
+    }
+
+    /// Returns whether a login that fails after the faults would be due to them.
+    pub(super) async fn try_second_login(&self) -> bool {
+        let Some(error) = login::error_before_faults(self.plan, self.cluster).await else { return true };
+        let warning =
+            format!("a second login fails without any fault, so its recovery is not tested: {error}");
+        self.progress.warn(self.recorder, &warning);
+        false
     }
 
     pub(super) fn open_ledger(&self) {
