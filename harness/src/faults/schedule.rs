@@ -76,6 +76,9 @@ pub(crate) struct Step {
     /// How long to wait for the effect of the fault, after which it lasts for `for_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) effect_within_ms: Option<u64>,
+    /// By how much the fault becomes longer if the clients are not served at its end, so that a circuit breaker can open.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) until_served_ms: u64,
     /// Whether the step is dropped if it has not begun at the time limit. Otherwise the load waits for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) optional: bool,
@@ -110,6 +113,7 @@ impl Step {
             at_ms,
             for_ms,
             full_length: false,
+            until_served_ms: 0,
             share: None,
             status: None,
             after: None,

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checkers::{Event, EventType};
+use checkers::{Event, EventType, Name};
 use machines::interrupt::Interrupt;
 use results::nemesis::events::PacingEvent;
 use results::service::ProgressRules;
 use serde_json::json;
+use targets::clients::backoff::is_refusal;
 use workloads::internal::is_contention;
 use workloads::{Context, Generator, Next, Thread};
 
@@ -63,6 +64,8 @@ pub(super) struct UnderFaults<G> {
     last_polled: u64,
     is_over: bool,
     invoked_at: BTreeMap<Thread, u64>,
+    /// For each operation whose latest request has failed, how many have in a row.
+    failures: BTreeMap<Name, u32>,
     rules: ProgressRules,
     may_block: bool,
     parts: Arc<Parts>,
@@ -88,11 +91,21 @@ impl<G: Generator> UnderFaults<G> {
             last_polled: 0,
             is_over: false,
             invoked_at: BTreeMap::new(),
+            failures: BTreeMap::new(),
             rules: plan.progress(),
             may_block: plan.has_client_program() && plan.workload.takes_turns(),
             parts,
             early_end: patience.load_end.clone(),
         }
+    }
+
+    fn note_completion(&mut self, completion: &Event) {
+        if is_refusal(completion) {
+            *self.failures.entry(completion.f.clone()).or_default() += 1;
+        } else {
+            self.failures.remove(&completion.f);
+        }
+        self.status.note_failing_operation(self.failures.values().any(|count| *count > 1));
     }
 
     /// Returns how long the load continued past its time limit.
@@ -132,6 +145,9 @@ impl<G: Generator> Generator for UnderFaults<G> {
     fn update(&mut self, thread: Thread, event: &Event) {
         self.load.update(thread, event);
         self.missing = self.missing.saturating_sub(u64::from(!event.is_invoke()));
+        if !event.is_invoke() {
+            self.note_completion(event);
+        }
         match event.event_type {
             EventType::Invoke => {
                 self.invoked_at.insert(thread, event.time);

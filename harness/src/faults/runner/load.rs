@@ -14,6 +14,7 @@ pub(crate) struct LoadStatus {
     /// The invocation time of the latest successful operation, on the same scale; 0 before the first.
     served: AtomicU64,
     pub(super) has_refused: AtomicBool,
+    has_failing_operation: AtomicBool,
     pub(super) needs_load: AtomicBool,
     pub(super) completes_first_round: AtomicBool,
     pub(super) is_stuck: AtomicBool,
@@ -39,6 +40,7 @@ impl LoadStatus {
             began,
             served: AtomicU64::new(0),
             has_refused: AtomicBool::new(false),
+            has_failing_operation: AtomicBool::new(false),
             needs_load: AtomicBool::new(false),
             completes_first_round: AtomicBool::new(false),
             is_stuck: AtomicBool::new(false),
@@ -56,6 +58,15 @@ impl LoadStatus {
     /// Notes that the system correctly rejected an operation, such as a request for a held lock.
     pub(crate) fn note_refusal(&self) {
         self.has_refused.store(true, Relaxed);
+    }
+
+    /// Notes whether the latest requests of some operation have failed.
+    pub(crate) fn note_failing_operation(&self, is_failing: bool) {
+        self.has_failing_operation.store(is_failing, Relaxed);
+    }
+
+    pub(super) fn has_failing_operation(&self) -> bool {
+        self.has_failing_operation.load(Relaxed)
     }
 
     /// Returns whether the load must continue past its time limit.

@@ -29,6 +29,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const LONGER_WAIT: Duration = Duration::from_secs(10);
 /// Stands for no limit, in a step that its caller ends.
 const ENDLESS: Duration = Duration::from_secs(365 * 86_400);
+/// A service works if a change has succeeded that was sent at most this long ago.
+const LATELY: Duration = Duration::from_secs(1);
 
 impl FaultRunner {
     /// Performs a step, with the load held back if it asks for that.
@@ -47,6 +49,28 @@ impl FaultRunner {
         let end = self.run_fault(step, waited, stop).await;
         let _ = tokio::time::timeout(margin, stopped.wait_for(|stop| *stop)).await;
         end
+    }
+
+    /// Waits for `limit` if requests fail or hang. A circuit breaker that opens meanwhile may close again, so it gets
+    /// at least as long again as it has needed since the fault `began`.
+    async fn await_service(&self, began: Instant, limit: Duration) {
+        let Some(load) = self.load.get() else { return };
+        let is_served = || {
+            let lately = self.recorder.now().saturating_sub(LATELY.as_nanos() as u64);
+            load.has_served_since(lately) && !load.has_failing_operation()
+        };
+        if is_served() {
+            return;
+        }
+        let served = async {
+            while !is_served() {
+                tokio::time::sleep(LATELY / 10).await;
+            }
+        };
+        let end = Instant::now() + limit;
+        if tokio::time::timeout_at(end, served).await.is_ok() {
+            tokio::time::sleep_until(end.max(Instant::now() + began.elapsed())).await;
+        }
     }
 
     /// Injects a fault, holds it for its duration and heals it.
@@ -196,6 +220,13 @@ impl FaultRunner {
                 end = Instant::now() + Duration::from_millis(step.for_ms);
             }
             self.hold(end, &step, &fault, &mut again).await;
+            if step.until_served_ms > 0 {
+                self.await_service(
+                    end - Duration::from_millis(step.for_ms),
+                    Duration::from_millis(step.until_served_ms),
+                )
+                .await;
+            }
             if is_open_ended {
                 tokio::time::sleep_until(end).await;
             }

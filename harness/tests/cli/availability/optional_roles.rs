@@ -43,6 +43,33 @@ fn a_circuit_breaker_may_take_its_time_and_a_reconnection_may_fail_requests() {
 }
 
 #[test]
+fn a_fault_that_ends_before_a_slow_circuit_breaker_opens_proves_nothing() {
+    let short = 10_000..12_500;
+    let failing = |it: &Turn| if matches!(it.time, 10_000..12_500 | 20_000..24_000) { FAIL } else { OK };
+    let run = || shop().load(failing).kill("cache-1", 20_000..26_000);
+    run().kill("cache-1", short.clone()).check().assert_kept();
+    let pause = json!({"nodes": ["cache-1"]});
+    run()
+        .fault("pause", short, pause)
+        .check()
+        .assert_unproven()
+        .says("reason", "--faults pause=10s@cache.all");
+    // A service that has survived another kind of fault at once has no such excuse.
+    let at_once = shop().load(during(10_000..12_500, FAIL)).fault(
+        "pause",
+        20_000..26_000,
+        json!({"nodes": ["cache-1"]}),
+    );
+    at_once.kill("cache-1", 10_000..12_500).check().assert_broken(ANOMALY);
+}
+
+#[test]
+fn a_circuit_breaker_that_closes_again_breaks_the_promise() {
+    let failing = |it: &Turn| if matches!(it.time, 20_000..26_000 | 28_500..31_000) { FAIL } else { OK };
+    shop().load(failing).kill("cache-1", 20_000..32_000).check().assert_broken(ANOMALY);
+}
+
+#[test]
 fn another_fault_or_the_recovery_from_it_explains_the_failures() {
     down_in_fault().kill("cache-1", FAULT).kill("db-1", FAULT).check().assert_unproven();
     down_in_fault().fault("kill", FAULT, json!({"nodes": ["cache-1", "db-1"]})).check().assert_untested();

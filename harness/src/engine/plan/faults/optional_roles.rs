@@ -8,8 +8,10 @@ use crate::faults::schedule::Step;
 
 /// A refused connection and a missing answer take different paths through a client.
 const CLASSES: [&str; 2] = ["kill", "pause"];
-/// Long enough for a circuit breaker to open, and for a service that needs the role to show that.
+/// Long enough for most circuit breakers to open.
 const LENGTH_MS: u64 = 2_500;
+/// A service that still fails then gets this much longer, before it counts as needing the role.
+const UNTIL_SERVED_MS: u64 = 7_500;
 /// The pacer keeps this distance also if the schedule is late.
 const GAP_MS: u64 = 1_500;
 
@@ -47,7 +49,15 @@ pub(in crate::engine::plan) fn add(
             let id = steps.iter().map(|step| step.id + 1).max().unwrap_or(0);
             let at_ms =
                 steps.iter().map(|step| step.at_ms + step.usual_length_ms()).max().unwrap_or(0) + GAP_MS;
-            steps.push(Step { id, at_ms, for_ms: LENGTH_MS, optional: false, awaits_recovery: true, ..step });
+            steps.push(Step {
+                id,
+                at_ms,
+                for_ms: LENGTH_MS,
+                until_served_ms: UNTIL_SERVED_MS,
+                optional: false,
+                awaits_recovery: true,
+                ..step
+            });
             planned.kinds.extend(own.kinds);
             has_added = true;
         }

@@ -41,11 +41,15 @@ struct Absence<'a> {
 impl Absence<'_> {
     /// Returns for how long the service must stop to break the promise.
     fn least_stop(&self) -> u64 {
-        GRACE.max((self.span.end - self.span.start) / 2)
+        GRACE.max(self.length() / 2)
+    }
+
+    fn length(&self) -> u64 {
+        self.span.end - self.span.start
     }
 }
 
-/// The time until a healing in which one kind of request failed.
+/// A time of a fault in which one kind of request failed.
 struct Stop {
     noun: String,
     from: u64,
@@ -76,6 +80,8 @@ enum Doubt {
     OtherFault,
     EarlierFailures,
     FewRequests,
+    /// A circuit breaker took longer in another fault, and then opened.
+    ShortFault,
 }
 
 pub(super) fn judge(run: &Run<'_>, names: &[String]) -> Vec<Judged> {
@@ -86,15 +92,21 @@ pub(super) fn judge(run: &Run<'_>, names: &[String]) -> Vec<Judged> {
     let jobs = Jobs::of(run).filter(|jobs| !jobs.workers.iter().any(is_optional));
     let mut services = Service::all(run, &others);
     services.extend(jobs.as_ref().map(|jobs| Service::of_jobs(run, jobs, &others)));
-    let stops = absences.iter().flat_map(|absence| {
-        let stop =
-            |it: &Service<'_>| it.stop(run, absence, &absences).or_else(|| it.partial_stop(run, absence));
+    let stops_in = |absence: &Absence<'_>| {
+        let stop = |it: &Service<'_>| {
+            it.stop(run, absence, &absences)
+                .or_else(|| it.partial_stop(run, absence))
+                .or_else(|| it.relapse(run, absence))
+        };
         Vec::from_iter(services.iter().filter_map(stop))
-    });
+    };
+    let survived = absences.iter().filter(|absence| stops_in(absence).is_empty());
+    let opens_after = survived.filter_map(|absence| time_to_open(&services, absence)).max().unwrap_or(0);
+    let stops = absences.iter().filter(|absence| absence.length() > opens_after).flat_map(stops_in);
     if let Some(stop) = stops.max_by_key(|stop| (stop.is_proven, stop.served == 0, stop.to - stop.from)) {
         return vec![describe(run, &stop, &optional, &absences)];
     }
-    if let Some(judged) = undecided(run, &services, &optional, &absences) {
+    if let Some(judged) = undecided(run, &services, &optional, &absences, opens_after) {
         return vec![judged];
     }
     let removals = |name: &String| {
@@ -136,12 +148,26 @@ pub(super) fn judge(run: &Run<'_>, names: &[String]) -> Vec<Judged> {
     all
 }
 
+/// Returns for how long requests failed at the start of a fault, if the service then worked until the healing.
+fn time_to_open(services: &[Service<'_>], absence: &Absence<'_>) -> Option<u64> {
+    let Range { start, end } = absence.span;
+    let of_service = |service: &Service<'_>| {
+        let asked = invoked_in(&service.requests, start..end);
+        let first_success = asked.iter().position(|request| request.is_served())?;
+        let opened = asked[first_success].from;
+        let has_stayed_open = service.last_success_before(end)? >= opened + STEADY;
+        (first_success >= MIN_FAILURES && has_stayed_open).then_some(opened - start)
+    };
+    services.iter().filter_map(of_service).max()
+}
+
 /// Reports a fault in which the service may have stopped, unless it has worked during a like one.
 fn undecided(
     run: &Run<'_>,
     services: &[Service<'_>],
     optional: &[&StoredRole],
     absences: &[Absence<'_>],
+    opens_after: u64,
 ) -> Option<Judged> {
     let is_like = |other: &Attempt, attempt: &Attempt| {
         let is_as_hard = |role: &&StoredRole| {
@@ -161,6 +187,8 @@ fn undecided(
             })
         };
         for &(absence, doubt) in &doubts {
+            let doubt =
+                doubt.map(|doubt| if absence.length() <= opens_after { Doubt::ShortFault } else { doubt });
             open.extend(doubt.filter(|_| !has_worked(absence)).map(|doubt| (doubt, absence, service)));
         }
     }
@@ -175,6 +203,13 @@ fn undecided(
             role_list(&roles[..roles.len().min(1)])
         ),
         Doubt::EarlierFailures => "the failures began before that fault; find their cause first".to_owned(),
+        Doubt::ShortFault => format!(
+            "it took {} to do without the role in another fault; run with `--faults {}={}s@{}.all`",
+            duration(opens_after),
+            clean(&absence.attempt.class, MAX_NAME_BYTES),
+            2 * opens_after.div_ceil(SECOND),
+            role_list(&roles[..roles.len().min(1)])
+        ),
         Doubt::FewRequests => {
             "too few were sent to prove that it needs the role; raise --rate or --fault-interval".to_owned()
         }
@@ -198,7 +233,10 @@ fn describe(run: &Run<'_>, stop: &Stop, optional: &[&StoredRole], absences: &[Ab
     let names = role_list(&roles);
     let length = duration(stop.to - stop.from);
     let Stop { noun, served, .. } = stop;
-    let time = format!("from {} until that fault was healed", moment(stop.from));
+    let time = match active.clone().any(|absence| absence.span.end < stop.to + GRACE) {
+        true => format!("from {} until that fault was healed", moment(stop.from)),
+        false => format!("from {} to {}", moment(stop.from), moment(stop.to)),
+    };
     let failed = counted(stop.calls.len() as u64, "request");
     let (state, what) = match served {
         0 => ("down", format!("no {noun} succeeded {time}: {failed} failed or waited over {length}")),
@@ -465,6 +503,33 @@ impl<'a> Service<'a> {
             calls: failures.iter().map(|request| request.call).collect(),
             served: 0,
             is_proven: Stalls::of(run.log, GRACE).remainder(from, to) >= least,
+        })
+    }
+
+    /// Finds that the service stops again within a fault, after its circuit breaker had opened.
+    fn relapse(&self, run: &Run<'_>, absence: &Absence<'_>) -> Option<Stop> {
+        let Range { start, end } = absence.span;
+        // Only the probes of a circuit breaker may have met a rare operation.
+        if self.peers.is_some()
+            || self.usual_wait.is_some()
+            || self.disturbed_after(absence.attempt.time) < end
+        {
+            return None;
+        }
+        let late = invoked_in(&self.requests, start.saturating_add(GRACE)..end);
+        let span = |failures: &[&Request<'_>]| failures[0].from..failures[failures.len() - 1].from;
+        let streaks = late.split(|request| request.class != Class::Failed);
+        let opened = late.iter().find(|request| request.is_served())?.from;
+        let long = streaks.filter(|it| it.len() as f64 >= MIN_PARTIAL_FAILURES && span(it).start > opened);
+        let failures = long.max_by_key(|it| span(it).end - span(it).start)?;
+        let Range { start: from, end: to } = span(failures);
+        (to - from >= GRACE).then(|| Stop {
+            noun: self.noun.clone(),
+            from,
+            to,
+            calls: failures.iter().map(|request| request.call).collect(),
+            served: 0,
+            is_proven: Stalls::of(run.log, GRACE).remainder(from, to) >= GRACE,
         })
     }
 
