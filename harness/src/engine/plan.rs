@@ -20,6 +20,7 @@ mod replayed_clients;
 mod resilience;
 mod scenarios;
 mod simulated;
+pub(crate) mod steady;
 mod unsandboxed;
 mod waits;
 mod workload;

@@ -28,8 +28,12 @@ pub(crate) mod ledger {
     pub(crate) const INTERVALS: u64 = 5;
     /// About the time for which a client that renews its connection keeps one.
     pub(crate) const PERIOD: u64 = SECOND / 2;
-    /// New connections that failed earlier than this before the recovery met an outage that has ended.
+    /// New connections that failed earlier than this and two timeouts before the recovery met an outage that has ended.
     pub(crate) const LAST_OF_LOAD: u64 = 2 * SECOND;
+    /// A list is getting slow once reading it takes this part of the timeout. A busy machine seldom causes that twice.
+    pub(crate) const SLOW_LIST_PART: u64 = 10;
+    /// So many of its latest reads show its trend. Older ones would hide that it has stopped getting slower.
+    pub(crate) const LISTINGS: usize = 4;
     /// A key is no longer in use if the workload has sent this many requests for each group to other keys.
     pub(crate) const RETIRED_AFTER: u64 = 50;
 }
@@ -78,6 +82,8 @@ pub(crate) mod shares {
     pub(crate) const DECLINE: f64 = 3.0;
     /// A part that is as likely as this to have no success was too rare to claim anything.
     pub(crate) const LIKELY: f64 = 0.2;
+    /// A share counts as found if a run with it passes at most so often.
+    pub(crate) const MISSED: f64 = 0.05;
     /// An operation that is often refused can be so a few times in a row.
     pub(crate) const REFUSALS_OF_UNSEEN: u64 = 5;
 }
@@ -184,6 +190,23 @@ pub(crate) mod outages {
     pub(crate) const NEAR: u64 = SECOND;
     /// A node is a standby while so many of its changes in a row do not succeed.
     pub(crate) const REFUSALS_OF_STANDBY: usize = 5;
+}
+
+/// The client that measures a stated limit.
+pub mod steady {
+    use super::SECOND;
+
+    /// At this rate, it finds each end of an outage within 50 ms. It gets at most half of the load's rate.
+    pub const MAX_RATE: f64 = 20.0;
+    /// It has so many connections for the requests that hang, and opens them at least this far apart.
+    pub const FURTHER_CONNECTIONS: u32 = 8;
+    pub const MIN_SPREAD: u64 = SECOND / 10;
+    /// It asks a node again only after this many times the median latency of so many answers. So it keeps a server
+    /// that answers one request at a time busy for at most a quarter of the time.
+    pub const TIMES_USUAL: u64 = 4;
+    pub const LATEST_ANSWERS: usize = 9;
+    /// It leaves a node alone that fails so many of its first requests. Steady errors of 5 % do so once in 8,000 runs.
+    pub const FIRST_TRIES: u32 = 3;
 }
 
 /// Whether requests have waited for a frozen server.

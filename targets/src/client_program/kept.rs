@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use checkers::Process;
+use model::steady::seat;
 
 use super::Running;
 
@@ -26,7 +27,7 @@ pub(super) struct Kept(Mutex<State>);
 struct State {
     /// The number of client threads, or 0 if clients are replaced.
     threads: u32,
-    /// By thread and home node.
+    /// By the seat of the process, and its home node.
     parked: BTreeMap<(u32, String), Parked>,
 }
 
@@ -47,14 +48,14 @@ impl Kept {
 
     pub(super) fn park(&self, process: u32, home: &str, conversation: Parked) {
         let mut state = self.state();
-        if let Some(thread) = process.checked_rem(state.threads) {
-            state.parked.insert((thread, home.to_owned()), conversation);
+        if let Some(seat) = seat(process, state.threads) {
+            state.parked.insert((seat, home.to_owned()), conversation);
         }
     }
 
     pub(super) fn take(&self, process: u32, home: &str) -> Option<Parked> {
         let mut state = self.state();
-        let thread = process.checked_rem(state.threads)?;
-        state.parked.remove(&(thread, home.to_owned()))
+        let seat = seat(process, state.threads)?;
+        state.parked.remove(&(seat, home.to_owned()))
     }
 }

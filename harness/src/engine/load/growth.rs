@@ -101,8 +101,5 @@ impl Load {
                 self.paused.retain(|(_, paused)| *paused != id);
             }
         }
-        if let Some(further) = &mut self.further {
-            further.clients = count as usize;
-        }
     }
 }

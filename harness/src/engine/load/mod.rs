@@ -7,7 +7,8 @@
 //! |---|---|
 //! | `worker`, `answers` | perform the operations of one client, and examine their answers |
 //! | `ramp`, `growth`, `crowding` | add clients while the system serves them, and notice if they have overloaded it |
-//! | `further`, `renewal` | ask on further connections, and let some clients connect anew |
+//! | `steady` | asks at a fixed pace beside the load, to measure a limit |
+//! | `renewal` | lets some clients connect anew |
 //! | `rate` | applies `--rate` after the load |
 //! | `backlog` | holds the load back for workers |
 //! | `releases` | lets the holders of a lock finish while others wait for it |
@@ -17,13 +18,13 @@ mod answers;
 pub(in crate::engine) mod backlog;
 pub(in crate::engine) mod changes;
 mod crowding;
-mod further;
 mod growth;
 pub(in crate::engine) mod holders;
 mod ramp;
 pub(crate) mod rate;
 pub(in crate::engine) mod releases;
 mod renewal;
+mod steady;
 mod worker;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -45,10 +46,10 @@ use crate::faults::runner::parts::Parts;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
 use crowding::Crowding;
-pub(in crate::engine) use further::FurtherRequests;
 use growth::Growth;
 pub(in crate::engine) use ramp::Ramp;
 pub(in crate::engine) use renewal::Renewal;
+pub(in crate::engine) use steady::WithSteadyClient;
 pub use worker::OpenClient;
 pub(in crate::engine) use worker::Servers;
 use worker::{Call, Completion, Workers};
@@ -109,7 +110,8 @@ pub struct Load {
     pub(in crate::engine) parts: Option<Arc<Parts>>,
     /// Signals each operation that the system did not serve.
     pub(in crate::engine) failures: Arc<Notify>,
-    pub(in crate::engine) further: Option<FurtherRequests>,
+    /// So many of the steady client's threads keep their connection.
+    steady_lanes: u32,
     pub(in crate::engine) renewal: Renewal,
     /// Counts how often the client of each thread was replaced without an `info`.
     generations: Vec<u32>,
@@ -168,7 +170,7 @@ impl Load {
             rng,
             workers,
             calls,
-            further: None,
+            steady_lanes: 0,
             homes,
             completions,
         }
@@ -197,7 +199,6 @@ impl Load {
                 self.free.extend(self.paused.pop_first().map(|(_, thread)| thread));
             }
             self.follow_ramp(now);
-            self.free_waiting_thread(generator, now)?;
             // Dispatch as many operations as possible before yielding to the workers.
             let wake_at = match self.poll_generator(generator, now) {
                 Next::Invoke(thread, op) => {
@@ -210,27 +211,16 @@ impl Load {
                 Next::Done if self.outstanding == 0 => break,
                 Next::Done => {
                     self.programs.end_pauses();
-                    self.further = None;
                     None
                 }
                 Next::Pending(until) => until,
             };
             let resume_at = self.paused.first().map(|(until, _)| *until);
-            let further_at = self.further.as_ref().and_then(FurtherRequests::next).map(|(due, _)| due);
-            let until =
-                [wake_at, resume_at, further_at, self.growth_ends_at(), end].into_iter().flatten().min();
+            let until = [wake_at, resume_at, self.growth_ends_at(), end].into_iter().flatten().min();
             self.wait_for_completions(generator, until, interrupt).await?;
         }
         self.programs.end_pauses();
         self.drain(generator).await
-    }
-
-    fn free_waiting_thread(&mut self, generator: &mut dyn Generator, now: u64) -> Result<(), LoadError> {
-        let Some((thread, event)) = self.further.as_mut().and_then(|it| it.take_due(now)) else {
-            return Ok(());
-        };
-        self.calls[thread as usize] = self.workers.spawn(thread);
-        self.go_on(generator, Completion { thread, event, pause: None })
     }
 
     fn poll_generator(&mut self, generator: &mut dyn Generator, now: u64) -> Next {
@@ -307,16 +297,6 @@ impl Load {
 
     fn complete(&mut self, generator: &mut dyn Generator, completion: Completion) -> Result<(), LoadError> {
         self.outstanding -= 1;
-        if completion.event.process == self.processes[completion.thread as usize] {
-            return self.go_on(generator, completion);
-        }
-        if let Some(further) = &mut self.further {
-            further.note_late_answer(&completion.event);
-        }
-        Ok(())
-    }
-
-    fn go_on(&mut self, generator: &mut dyn Generator, completion: Completion) -> Result<(), LoadError> {
         let Completion { thread, event, pause } = completion;
         let id = Thread::Client(thread);
         self.note_work(thread, &event);
@@ -324,14 +304,14 @@ impl Load {
             self.failures.notify_one();
         }
         generator.update(id, &event);
-        let is_renewed = self.renewal.is_due(thread, &event);
+        let is_renewed = self.renewal.is_due(thread, &event) || self.close_if_further(thread);
         self.generations[thread as usize] += u32::from(is_renewed);
         // After an `info`, the operation may still take effect, so the thread continues as a new process.
         if is_renewed || event.event_type == EventType::Info {
             self.replace_process(thread)?;
         }
         match pause {
-            _ if self.dismisses(thread) => {}
+            _ if !self.is_steady(thread) && self.dismisses(thread) => {}
             Some(pause) => drop(self.paused.insert((event.time + pause.as_nanos() as u64, id))),
             None => self.free.push_back(id),
         }
@@ -339,12 +319,12 @@ impl Load {
     }
 
     fn note_work(&mut self, thread: u32, event: &Event) {
+        if self.is_steady(thread) {
+            return;
+        }
         self.note_growth(thread, event);
         if let Some(crowding) = &mut self.crowding {
             crowding.note(thread, event);
-        }
-        if let Some(further) = &mut self.further {
-            further.note(thread, event);
         }
         if let Some(parts) = &self.parts {
             parts.work().note(thread, event);
@@ -359,8 +339,10 @@ impl Load {
     }
 
     fn replace_process(&mut self, thread: u32) -> Result<(), LoadError> {
+        let clients = self.options.concurrency;
+        let stride = if self.is_steady(thread) { model::steady::stride(clients) } else { clients };
         let process = &mut self.processes[thread as usize];
-        let next = u64::from(process.number().unwrap_or(0)) + u64::from(self.options.concurrency);
+        let next = u64::from(process.number().unwrap_or(0)) + u64::from(stride);
         *process = Process::client(next).ok_or(LoadError::OutOfProcesses)?;
         Ok(())
     }

@@ -154,15 +154,16 @@ impl Worker {
     }
 
     /// A dead node refuses at once, so its clients would take most operations of the load. In a simulation, a
-    /// pause would change the runs of stored seeds.
+    /// pause would change the runs of stored seeds. The steady client has its own pace.
     fn pause_for_dead_node(&mut self, completion: &Event) -> Option<Duration> {
         let error = completion.extra.as_ref().and_then(|extra| extra.error.as_ref()?.as_str());
         let is_refused = error.is_some_and(|error| {
             let error = error.to_lowercase();
             error.contains("connection refused") || error.contains("econnrefused")
         });
-        self.refusals =
-            if is_refused && !serving::simulator::is_active() { self.refusals.saturating_add(1) } else { 0 };
+        let is_steady = completion.process.number().is_some_and(model::steady::is_steady);
+        let may_pause = !is_steady && !serving::simulator::is_active();
+        self.refusals = if is_refused && may_pause { self.refusals.saturating_add(1) } else { 0 };
         (self.refusals > 1).then(|| PAUSE_PER_REFUSAL * self.refusals.min(MAX_REFUSALS))
     }
 

@@ -3,6 +3,7 @@
 use futures_util::future::join_all;
 use machines::backend::attached::Allowance;
 use results::internal::Limit;
+use results::internal::thresholds::steady::FURTHER_CONNECTIONS;
 use results::text::visible;
 use targets::endpoints::Footprint;
 use targets::internal::{Connections, NoCount};
@@ -11,8 +12,6 @@ use workloads::{Capability, Workload};
 use crate::engine::flags::RunArgs;
 use crate::engine::lookup::PlanError;
 
-/// The most requests that stay open, each on its connection, after their clients have gone on.
-pub(crate) const MAX_LEFT_BEHIND: u32 = 8;
 /// The clients that connect anew. A server can count the old connection and the new one.
 pub(crate) const RENEWING_CLIENTS: u32 = 2;
 /// Two gauges and the list of keys keep a connection each. Two more serve the short requests: probes of commands,
@@ -82,11 +81,10 @@ impl Demand {
             Capability::NamedLocks => 3,
             _ => 0,
         });
-        let limits_outages = limits.iter().any(|limit| matches!(limit, Limit::MaxOutage { .. }));
-        let left_behind = if limits_outages { MAX_LEFT_BEHIND } else { 0 };
+        let of_steady_client = if super::steady::is_needed_for(limits) { FURTHER_CONNECTIONS } else { 0 };
         Demand {
             per_client: 1 + further.sum::<u32>(),
-            besides: HARNESS_CONNECTIONS + RENEWING_CLIENTS + left_behind,
+            besides: HARNESS_CONNECTIONS + RENEWING_CLIENTS + of_steady_client,
         }
     }
 

@@ -46,10 +46,10 @@ use crate::engine::gather::final_reads::FinalPhase;
 use crate::engine::gather::job_reports::JobReports;
 use crate::engine::gather::recovery::RecoveryPhase;
 use crate::engine::gather::{HealedRun, parts};
-use crate::engine::load::Renewal;
 use crate::engine::load::holders::WithHolders;
 use crate::engine::load::rate::Rate;
 use crate::engine::load::releases::SharedLoad;
+use crate::engine::load::{Renewal, WithSteadyClient};
 use crate::engine::patience::{Controls, Patience};
 use crate::engine::plan::Plan;
 use crate::engine::progress::Progress;
@@ -399,8 +399,13 @@ impl Phases<'_> {
         }
         let mut generator = WithHolders::new(generator);
         let loading = async {
-            // Scenarios keep the rate themselves.
-            if self.plan.rate > 0.0 && self.scenarios.is_none() {
+            // A load that waits for a delivery has no pace of its own.
+            if let Some(steady) = self.plan.steady_client().filter(|_| first_delivery.is_none()) {
+                load.add_steady_client(steady);
+                let both = WithSteadyClient::new(&mut generator, steady, self.plan.rate);
+                self.load_under_faults(&mut load, both, blocking.clone(), fault_runtime).await
+            } else if self.plan.rate > 0.0 && self.scenarios.is_none() {
+                // Scenarios keep the rate themselves.
                 let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
                 self.load_under_faults(&mut load, at_rate, blocking.clone(), fault_runtime).await
             } else {

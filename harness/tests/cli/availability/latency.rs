@@ -85,6 +85,27 @@ fn a_freeze_counts_although_the_server_needs_time_for_its_backlog() {
 }
 
 #[test]
+fn the_steady_client_tells_a_freeze_from_slow_requests_however_far_apart_the_answers_come() {
+    let answer = |it: &Turn| match it.time {
+        20_000..20_400 => Answer::Ok(40_000 + 4_000 * it.client - it.time),
+        _ => OK,
+    };
+    for rate in [15, 0] {
+        let run = || {
+            limited(95.0)
+                .with_plan("rate", rate.into())
+                .with_plan("op_timeout_ms", 60_000.into())
+                .load(answer)
+        };
+        let frozen = |time| if (20_000..40_000).contains(&time) { 56_000 - time } else { 1 };
+        run().steady(frozen).check().assert_broken(ANOMALY).says("reason", "were due");
+        run().steady(|_| 1).check().assert_kept();
+        // One of its own requests is as slow as those of the load.
+        run().steady(|time| if time == 22_050 { 18_000 } else { 1 }).check().assert_kept();
+    }
+}
+
+#[test]
 fn the_wait_of_an_operation_that_is_listed_as_blocking_is_no_latency() {
     let run = || limited(99.0).load(|it| if it.is_read { OK } else { Answer::Ok(300) });
     run().with_custom_operations().check().assert_broken(ANOMALY);

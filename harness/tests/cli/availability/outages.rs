@@ -353,3 +353,17 @@ fn requests_that_fail_long_after_a_healing_prove_no_outage_beyond_it() {
         five_seconds().load(|it| if (10_000..13_000).contains(&it.time) { Answer::Fail(6000) } else { OK });
     run.fault("kill", 10_000..13_000, json!({"nodes": ["db-1"]})).check().assert_unproven();
 }
+
+#[test]
+fn a_rate_limit_that_our_load_has_used_up_proves_no_outage() {
+    let run = |error| {
+        let limited =
+            Stored::with_limit(json!({"kind": "max-outage", "ms": 2000})).with_plan("rate", 10.into());
+        limited.load(|it| if it.time % 5000 < 2000 { OK } else { Answer::Error(error) }).check()
+    };
+    run("HTTP 429")
+        .assert_unproven()
+        .says("reason", "a rate limit, which this load may have used up")
+        .says("reason", "lower --rate to 2");
+    run("HTTP 503").assert_broken("long-outage");
+}

@@ -8,6 +8,7 @@ use crate::program::{TestDir, finish, stormglass};
 
 const MS: u64 = 1_000_000;
 const CLIENTS: u64 = 4;
+const FIRST_STEADY_PROCESS: u64 = 1_000_000_000;
 pub const LOAD_END: u64 = 60_000;
 
 #[derive(Clone, Copy)]
@@ -188,6 +189,27 @@ impl Stored {
                 event["value"][1] = 1.into();
             }
             self.events.push(event);
+        }
+        self
+    }
+
+    /// The steady client reads at each node in turn, five times a second. `latency` gets the time of a request.
+    pub fn steady(mut self, latency: impl Fn(u64) -> u64) -> Self {
+        let mut free_at = Vec::new();
+        for (turn, time) in (0..).zip((1050..LOAD_END).step_by(200)) {
+            let client = turn % 2;
+            let is_free = |ordinal: &u64| {
+                !free_at.iter().any(|it: &(u64, u64, u64)| (it.0, it.1) == (client, *ordinal) && it.2 > time)
+            };
+            let Some(ordinal) = (0..4).find(is_free) else { continue };
+            let end = time + latency(time);
+            free_at.push((client, ordinal, end));
+            let process = FIRST_STEADY_PROCESS + ordinal * CLIENTS + client;
+            let node = format!("api-{}", client + 1);
+            self.events.extend([
+                json!({"time": time * MS, "process": process, "type": "invoke", "f": "read", "value": ["k", null]}),
+                json!({"time": end * MS, "process": process, "type": "ok", "f": "read", "value": ["k", 1], "node": node}),
+            ]);
         }
         self
     }

@@ -145,6 +145,14 @@ fn a_client_program_may_exit_on_a_lost_connection_but_must_not_crash() {
 }
 
 #[test]
+fn the_steady_client_has_library_objects_of_its_own() {
+    let Some((dir, ended)) = library("none", "--max-outage 1m") else { return };
+    let _ = ended.with_code(0);
+    let is_steady = |event: &&serde_json::Value| event["process"].as_u64() >= Some(1_000_000_000);
+    assert!(dir.history().iter().filter(is_steady).any(|event| event["type"] == "ok"));
+}
+
+#[test]
 fn a_call_that_never_returns_fails_the_run() {
     let Some((dir, ended)) = library("forgets", SHORT_LIMIT) else { return };
     assert_says(&ended.with_code(3), "1 call of the client library never returned");

@@ -1,7 +1,7 @@
 //! The step of the fold that all evidence shares: it pairs each answer with its request, and gives it its class.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::{Event, EventRef, EventType, Extra, Name, Process, Value, ValueRef};
 
@@ -54,6 +54,15 @@ impl<'e> Seen<'e> {
         }
     }
 
+    /// Returns whether its value is a list, and not the pair of a key and its value.
+    pub(super) fn is_list(&self) -> bool {
+        let is_list = match self.value {
+            Held::Plain(value) => value.as_list().is_some(),
+            Held::Encoded(value) => value.as_list().is_some(),
+        };
+        is_list && self.key().is_none()
+    }
+
     pub(super) fn key(&self) -> Option<&'e str> {
         match self.value {
             Held::Plain(value) => value.as_pair()?.0.as_str(),
@@ -71,7 +80,8 @@ pub(crate) struct Entry {
     /// When it was sent, in ns.
     pub(crate) from: u64,
     pub(crate) is_change: bool,
-    /// `None` if the system was not asked, because the client program was not running.
+    /// `None` if the system was not asked, because the client program was not running, or the steady client has not
+    /// got a connection to this node yet.
     pub(crate) class: Option<Class>,
 }
 
@@ -81,6 +91,8 @@ pub(crate) struct Entries {
     /// The request of each process that has no answer yet, and so no class.
     open: BTreeMap<u32, Entry>,
     classifier: Classifier,
+    /// The nodes that have served the steady client.
+    steady_nodes: BTreeSet<Option<Name>>,
 }
 
 impl Entries {
@@ -97,7 +109,12 @@ impl Entries {
         }
         let entry = self.open.remove(&process).filter(|_| f != "crash")?;
         let class = self.classifier.class(rules, f, entry.is_change, event.event_type, event.fields);
-        Some(Entry { class, ..entry })
+        let is_steady = model::steady::is_steady(process);
+        if is_steady && class.is_some_and(Class::is_served) {
+            self.steady_nodes.insert(event.node.cloned());
+        }
+        let has_connection = !is_steady || self.steady_nodes.contains(&event.node.cloned());
+        Some(Entry { class: class.filter(|_| has_connection), ..entry })
     }
 
     /// Returns when the oldest request without an answer was sent.

@@ -8,6 +8,7 @@
 //! | `places` | the shards and the new connections, which no other part can stand in for |
 //! | `entrances` | when the given addresses took no new connection, if no client tried |
 //! | `latency`, `unsent` | the percentiles of the latencies, with the requests that were due while every client waited |
+//! | `steady` | how those would have fared, by the requests of the steady client |
 
 pub(crate) mod entrances;
 mod guesses;
@@ -16,6 +17,7 @@ pub(crate) mod outages;
 mod pauses;
 mod places;
 mod standbys;
+mod steady;
 pub(crate) mod unsent;
 
 use std::borrow::Cow;
@@ -126,7 +128,8 @@ pub(crate) struct Request<'h> {
     pub(crate) is_blocking: bool,
     /// Whether a standby refused it. It then counts only for that node.
     pub(crate) is_sent_elsewhere: bool,
-    /// Whether its client went on at a further connection.
+    pub(crate) is_steady: bool,
+    /// Whether its client could go on without its answer, as the steady client does, and those of version 0.6.0 did.
     pub(crate) is_left_behind: bool,
     /// Whether its latency includes a new connection, or the start of a client program.
     pub(crate) includes_start: bool,
@@ -140,6 +143,11 @@ impl<'h> Request<'h> {
 
     pub(crate) fn node(&self) -> Option<&'h str> {
         self.node.map(Name::as_str)
+    }
+
+    /// Returns whether it is of the other's kind. A refusal has none of its own, but was meant as a change.
+    fn is_like(&self, other: &Request<'_>) -> bool {
+        self.kind == other.kind || other.class == Class::Refused && self.kind == Some(Kind::Change)
     }
 
     /// Returns whether its latency is that of the service.
@@ -175,6 +183,7 @@ pub(crate) struct ServiceRecord<'h> {
     judged: Range<u64>,
     /// Whether all final reads failed.
     ends_unserved: bool,
+    has_steady_client: bool,
 }
 
 impl<'h> ServiceRecord<'h> {
@@ -190,12 +199,14 @@ impl<'h> ServiceRecord<'h> {
             guessed: Vec::new(),
             judged,
             ends_unserved: false,
+            has_steady_client: false,
         };
         let rules = ProgressRules::of(history, log);
         if plan.limits.is_empty() && !has_problem(history, rules.measure) {
             return record;
         }
         record.all = requests(history, log, plan, &rules);
+        record.has_steady_client = record.all.iter().any(|request| request.is_steady);
         record.guessed = guesses::take(&mut record.all, log, &rules);
         // The client of a database finds the primary by itself.
         if plan.roles.first().is_some_and(|role| role.is_own && role.nodes.len() > 1) {
@@ -306,6 +317,9 @@ fn requests<'h>(
         let may_start_program = !plan.built_in_clients && started.insert((process, restarts));
         // An `info` begins a new process, so every slow one would be left out.
         let includes_start = is_first_success || may_start_program && end.event_type != EventType::Info;
+        // A server may have no worker for a further connection, although it serves those that it has.
+        let is_steady = model::steady::is_steady(process);
+        let includes_start = includes_start || is_steady && !connected.contains(&process);
         // Only the plan of a run with limits says whether its clients are programs.
         let may_include_start = match plan.limits.is_empty() {
             true => call.time < first_answer,
@@ -323,7 +337,7 @@ fn requests<'h>(
             f: call.f,
             node: end.node.filter(|_| plan.records_answering_node()),
             shard: shards.as_ref().and_then(|it| Some(it.part_of(call.value.as_pair()?.0.as_str()?))),
-            is_on_new_connection: renewing.contains(&(process % clients)),
+            is_on_new_connection: !is_steady && renewing.contains(&(process % clients)),
             fields: end.extra,
             kind: kind(rules, &end, class, is_change)
                 .filter(|_| is_served || !may_have_waited && !is_mistyped),
@@ -333,7 +347,8 @@ fn requests<'h>(
             is_timed: if is_served { !is_free } else { !includes_start },
             is_blocking,
             is_sent_elsewhere: false,
-            is_left_behind: false,
+            is_steady,
+            is_left_behind: is_steady,
             has_failing_key: false,
             includes_start,
         });
@@ -343,7 +358,7 @@ fn requests<'h>(
         places::mark_failing_keys(&mut all);
     }
     let mut next_sent = BTreeMap::new();
-    for request in all.iter_mut().rev() {
+    for request in all.iter_mut().rev().filter(|request| !request.is_steady) {
         request.is_left_behind =
             next_sent.insert(request.client, request.from).is_some_and(|next| next < request.to);
     }

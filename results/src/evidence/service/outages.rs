@@ -71,8 +71,10 @@ impl<'a> ServiceRecord<'a> {
             if self.stated_outage().is_some() { (2 * NOTICEABLE).max(TIMES_USUAL * usual) } else { SECOND };
         let slow = noticed.min(SECOND).min(scale / 2) + own_time;
         let stray_share = share_of_stray_failures(&requests);
+        let has_standby = self.has_steady_client && self.requests().iter().any(|it| it.is_sent_elsewhere);
         let mut outages = Vec::new();
         between_successes(&requests, slow, usual, |Gap { before, after, waits }| {
+            let waits = self.without_overtaken(waits, before);
             let reach = after.map_or(end_of(waits), |after| after.to);
             if waits.first().is_none_or(|first| reach - first.from < NOTICEABLE.min(scale / NEGLIGIBLE_PART))
             {
@@ -82,6 +84,7 @@ impl<'a> ServiceRecord<'a> {
                 if part.node.is_some() || part.is_place() { waits } else { self.without_stragglers(waits) };
             let is_spared = match part.f {
                 _ if part.is_place() => false,
+                _ if self.has_working_peer(waits) => true,
                 Some(_) => self.has_unasked_node(waits) || self.fails_like_others(waits),
                 None => self.spares_a_node(&requests, waits, *nodes),
             };
@@ -118,11 +121,11 @@ impl<'a> ServiceRecord<'a> {
                 let at_most = if part.f.is_some() { until(busy) - busy[0].from } else { whole };
                 let bridged = if busy.len() < MIN_TO_BRIDGE { idle.min(scale / SHORT_PART) } else { idle };
                 outages.extend(split(busy, bridged, &pauses).into_iter().map(|waits| {
+                    let proving = if has_standby { at_active_nodes(waits, before, after) } else { waits };
+                    let proven_until = pauses.proven_until(proving.iter().map(|it| it.request));
                     Outage {
-                        from: waits[0].from,
-                        to: observed(waits)
-                            .min(pauses.proven_until(waits.iter().map(|it| it.request)))
-                            .max(waits[0].from),
+                        from: proving[0].from,
+                        to: observed(waits).min(proven_until).max(proving[0].from),
                         until: until(waits).min(pauses.next_success(observed(waits))),
                         at_most,
                         may_be_chance: may_be_chance(waits, stray_share, short),
@@ -134,6 +137,17 @@ impl<'a> ServiceRecord<'a> {
             }
         });
         outages
+    }
+
+    /// Returns when an outage probably ended. The steady client asks so often that both bounds are about as close.
+    pub(crate) fn probable_end(&self, outage: &Outage<'_>) -> u64 {
+        let load_end = self.log.start_of(phase::HEAL).unwrap_or(u64::MAX);
+        match self.has_steady_client {
+            // Nobody asks while the last requests of the load end.
+            true if (outage.to..=outage.until).contains(&load_end) => outage.to,
+            true => outage.to.midpoint(outage.until),
+            false => outage.until,
+        }
     }
 
     /// Returns the length of outage that matters to the user.
@@ -185,6 +199,13 @@ impl<'a> ServiceRecord<'a> {
         usual.saturating_mul(IDLE_INTERVALS).clamp(MIN_IDLE, MAX_IDLE)
     }
 
+    /// A request that a later one has overtaken shows nothing about the time after that success. Without a steady
+    /// client, it may be the only sign of an outage then.
+    fn without_overtaken<'w>(&self, waits: &'w [Wait<'a>], success: Option<&Request<'_>>) -> &'w [Wait<'a>] {
+        let Some(success) = success.filter(|_| self.has_steady_client) else { return waits };
+        &waits[waits.partition_point(|wait| wait.request.from < success.from)..]
+    }
+
     /// After healing, the clients that have not been served get the operations first. If they are few, the others
     /// may get none, although they would be served.
     fn without_stragglers<'w>(&self, waits: &'w [Wait<'a>]) -> &'w [Wait<'a>] {
@@ -232,6 +253,27 @@ impl<'a> ServiceRecord<'a> {
         share.powf(waits.len() as f64) > CHANCE
     }
 
+    /// Returns whether one of the user's nodes served other requests meanwhile, and had served the last of this kind.
+    /// The steady client asks the nodes in turn, so it was only for a short time that this one got none of them.
+    fn has_working_peer(&self, waits: &[Wait<'_>]) -> bool {
+        let is_own = self.plan.roles.first().is_some_and(|role| role.is_own);
+        let Some((stuck, first)) = nodes_of(waits).zip(waits.first()) else { return false };
+        if !self.has_steady_client || !is_own || waits.len() > BY_CHANCE {
+            return false;
+        }
+        let (earlier, later) =
+            self.requests().split_at(self.requests().partition_point(|it| it.from < first.from));
+        let had_served = |node: &str| {
+            let mut of_node = earlier.iter().rev().filter(|it| it.node() == Some(node)).take(BY_CHANCE);
+            of_node.find(|it| it.is_like(first.request)).is_some_and(Request::is_served)
+        };
+        let end = end_of(waits);
+        let meanwhile =
+            later.iter().take_while(|it| it.from < end).filter(|it| it.is_served() && it.to < end);
+        let peers = BTreeSet::from_iter(meanwhile.filter_map(Request::node));
+        peers.difference(&stuck).any(|node| had_served(node))
+    }
+
     /// Returns whether a node that got none of these requests served others of their kind meanwhile.
     fn has_unasked_node(&self, waits: &[Wait<'_>]) -> bool {
         let Some((stuck, first)) = nodes_of(waits).zip(waits.first()) else { return false };
@@ -241,9 +283,24 @@ impl<'a> ServiceRecord<'a> {
         let mut meanwhile = later.iter().take_while(|request| request.from < end);
         meanwhile.any(|it| {
             let is_elsewhere = it.node().is_some_and(|node| !stuck.contains(node));
-            it.is_served() && it.to < end && it.kind == first.request.kind && is_elsewhere
+            it.is_served() && it.to < end && it.is_like(first.request) && is_elsewhere
         })
     }
+}
+
+/// A standby refuses at all times. So only the node that served before an outage shows its start, and only the one
+/// that serves after it shows its end.
+fn at_active_nodes<'w, 'a>(
+    waits: &'w [Wait<'a>],
+    before: Option<&Request<'_>>,
+    after: Option<&Request<'_>>,
+) -> &'w [Wait<'a>] {
+    let is_at = |wait: &Wait<'_>, success: Option<&Request<'_>>| {
+        success.is_none_or(|it| it.node() == wait.request.node())
+    };
+    let first = waits.iter().position(|wait| is_at(wait, before)).unwrap_or(0);
+    let last = waits.iter().rposition(|wait| is_at(wait, after)).unwrap_or(waits.len() - 1);
+    &waits[first..=last.max(first)]
 }
 
 fn nodes_of<'a>(waits: &[Wait<'a>]) -> Option<BTreeSet<&'a str>> {
@@ -312,7 +369,12 @@ fn split<'w, 'a>(waits: &'w [Wait<'a>], gap: u64, pauses: &Pauses) -> Vec<&'w [W
     let mut end = 0;
     let is_joined = |earlier: &Wait<'_>, later: &Wait<'_>| {
         end = earlier.to.max(end);
-        later.from <= end.saturating_add(gap) && !pauses.may_have_served(end, later.from)
+        // A request that fails late may have met an outage of the whole service that has ended meanwhile.
+        let is_of_other_outage =
+            !earlier.request.is_served() && pauses.lies_between_outages(earlier.from, later.from);
+        later.from <= end.saturating_add(gap)
+            && !pauses.may_have_served(end, later.from)
+            && !is_of_other_outage
     };
     waits.chunk_by(is_joined).collect()
 }

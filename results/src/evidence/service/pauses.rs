@@ -42,6 +42,16 @@ impl Pauses {
         !is_only_this_kind || has_time_in(&self.healings, from, to)
     }
 
+    /// Returns whether the other operations worked after a healing between these two times, but at neither of them.
+    pub(super) fn lies_between_outages(&self, from: u64, to: u64) -> bool {
+        let have_others_failed_at = |time: u64| {
+            let (before, after) = self.successes_around(time);
+            has_time_in(&self.failures, before, after)
+        };
+        let healed = self.healings.get(self.healings.partition_point(|it| *it < from)).copied().unwrap_or(to);
+        has_time_in(&self.successes, healed, to) && have_others_failed_at(from) && have_others_failed_at(to)
+    }
+
     /// Returns until when these requests show that a new one would not have been served either. One that has met a
     /// fault can fail long after its healing, and one that has started a client program has waited for that.
     pub(super) fn proven_until<'r>(&self, requests: impl Iterator<Item = &'r Request<'r>>) -> u64 {
@@ -61,10 +71,13 @@ impl Pauses {
         self.successes.get(self.successes.partition_point(|it| *it < time)).copied().unwrap_or(u64::MAX)
     }
 
-    fn have_others_worked_at(&self, time: u64) -> bool {
+    fn successes_around(&self, time: u64) -> (u64, u64) {
         let (earlier, later) = self.successes.split_at(self.successes.partition_point(|it| *it < time));
-        let before = earlier.last().copied().unwrap_or(0);
-        let after = later.first().copied().unwrap_or(u64::MAX);
+        (earlier.last().copied().unwrap_or(0), later.first().copied().unwrap_or(u64::MAX))
+    }
+
+    fn have_others_worked_at(&self, time: u64) -> bool {
+        let (before, after) = self.successes_around(time);
         after - before <= self.short || !has_time_in(&self.failures, before, after)
     }
 }

@@ -1,10 +1,10 @@
 //! Finds the requests that were due while a frozen server kept every client waiting.
 //!
-//! A client that waits sends nothing else, so a few slow requests stand for all that users would have sent. Requests
+//! A client that waits sends nothing else, so a few slow requests stand for all that users would have sent. The steady
+//! client shows how those would have fared. Where it does not, a freeze shows by answers that come together. Requests
 //! that are slow each by itself also keep the clients busy, but that queue is ours, and they do not end together.
 
-use checkers::internal::cold;
-
+use super::steady::Samples;
 use super::{Request, ServiceRecord};
 use crate::evidence::thresholds::SECOND;
 use crate::evidence::thresholds::freezes::{LOOSELY_TOGETHER, TOGETHER};
@@ -32,11 +32,12 @@ pub(crate) struct Unsent {
 }
 
 /// A time in which every client of the service, or of one node, waited.
-struct Freeze {
+#[derive(Clone, Copy)]
+struct Wait {
     from: u64,
     to: u64,
-    /// When the server answered again.
-    answered: u64,
+    /// When the server answered again, if the clients were answered together.
+    thawed: Option<u64>,
     witness: usize,
     /// Whether all clients waited for one shard.
     is_of_shard: bool,
@@ -44,38 +45,51 @@ struct Freeze {
 
 /// `sent` are the requests of the load, in order.
 pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freezes) -> Vec<Unsent> {
-    // At full speed, nothing is due.
-    let Some(rate) = record.plan.rate.filter(|rate| *rate > 0.0) else { return Vec::new() };
+    let rate = record.plan.rate.filter(|rate| *rate > 0.0);
+    // At full speed, every client always waits, so their answers show no freeze.
+    if rate.is_none() && !record.has_steady_client {
+        return Vec::new();
+    }
     let clients = record.clients;
     let span = sent.first().zip(sent.last()).map_or(0, |(first, last)| last.from - first.from);
-    let of_all = freezes(record, sent, which, clients, |_| true);
-    let frozen: u64 = of_all.iter().map(|freeze| freeze.to - freeze.from).sum();
+    let of_all = waits(record, sent, which, clients, |_| true);
+    let frozen: u64 =
+        of_all.iter().filter(|wait| wait.thawed.is_some()).map(|wait| wait.to - wait.from).sum();
     // A workload or too few clients can keep the load below its rate.
     let usual_interval = span.saturating_sub(frozen) / sent.len().max(1) as u64;
-    let interval = usual_interval.max((SECOND as f64 / rate) as u64).max(1);
+    let interval = usual_interval.max(rate.map_or(0, |rate| (SECOND as f64 / rate) as u64)).max(1);
     let shards =
         ShardsEvent::at(record.log, u64::MAX).map_or(1, |it| it.layout.primaries.len().max(1) as u64);
     let mut unsent = Vec::new();
-    let mut add = |freeze: &Freeze, interval: u64, counted: &[Freeze]| {
-        let Freeze { from, to, answered, witness, is_of_shard } = *freeze;
-        // The other shards would have answered their requests.
+    let mut add = |wait: &Wait, samples: &Samples<'_>, interval: u64, counted: &[Wait]| {
+        let Wait { from, to, thawed, witness, is_of_shard } = *wait;
+        // The other shards would have answered their requests, and have answered most of the steady client's.
         let interval = interval.saturating_mul(if is_of_shard { shards } else { 1 });
+        let samples = Some(samples).filter(|_| !is_of_shard || thawed.is_none());
+        let answered = |due: u64| {
+            let latency = samples.and_then(|it| it.latency_at(due, from..to, sent[witness].latency()));
+            latency.map(|latency| due + latency).or(thawed)
+        };
         let is_counted = |due: &u64| {
-            counted.get(counted.partition_point(|it| it.to <= *due)).is_some_and(|it| it.from <= *due)
+            let wider = counted.get(counted.partition_point(|it| it.to <= *due)).filter(|it| it.from <= *due);
+            wider.is_some_and(|it| it.thawed.is_some() || record.has_steady_client)
+                || samples.is_some_and(|it| it.has_sent_in(due - interval..*due))
         };
         let times =
             (from.saturating_add(interval)..to).step_by(interval as usize).take(MAX_UNSENT - unsent.len());
-        unsent.extend(times.filter(|due| !is_counted(due)).map(|due| Unsent { due, answered, witness }));
+        let left = times.filter(|due| !is_counted(due));
+        unsent.extend(left.filter_map(|due| Some(Unsent { due, answered: answered(due)?, witness })));
     };
-    of_all.iter().for_each(|freeze| add(freeze, interval, &[]));
+    let samples = Samples::among(sent.iter());
+    of_all.iter().for_each(|wait| add(wait, &samples, interval, &[]));
     // Our other clients take over the requests of a frozen node, but its users cannot. A database's client may.
     let nodes = record.plan.roles.first().filter(|role| role.is_own).map_or(0, |role| role.nodes.len());
     for node in (0..nodes).filter(|_| nodes > 1) {
         let its_clients = (node..clients).step_by(nodes).count();
-        for freeze in
-            freezes(record, sent, which, its_clients, |request| request.client as usize % nodes == node)
-        {
-            add(&freeze, interval.saturating_mul(nodes as u64), &of_all);
+        let is_at_node = |request: &Request<'_>| request.client as usize % nodes == node;
+        let samples = Samples::among(sent.iter().filter(|request| is_at_node(request)));
+        for wait in waits(record, sent, which, its_clients, is_at_node) {
+            add(&wait, &samples, interval.saturating_mul(nodes as u64), &of_all);
         }
     }
     if nodes > 1 {
@@ -104,20 +118,17 @@ fn even_out(sent: &[Request<'_>], unsent: &mut Vec<Unsent>, nodes: usize, client
 }
 
 /// Returns the times in which all of these clients waited.
-fn freezes(
+fn waits(
     record: &ServiceRecord<'_>,
     sent: &[Request<'_>],
     which: Freezes,
     clients: usize,
     is_theirs: impl Fn(&Request<'_>) -> bool,
-) -> Vec<Freeze> {
+) -> Vec<Wait> {
     let witnesses = match which {
         Freezes::Possible if clients == 1 => 1,
         _ => (clients / 2).max(2),
     };
-    if clients < witnesses {
-        return Vec::new();
-    }
     let longest_wait = record.plan.op_timeout_ms.map_or(u64::MAX, |ms| ms.saturating_mul(1_000_000));
     // An error is an answer too, unless it is a timeout. A client program's comes a little early.
     let is_answered = |it: &&Request<'_>| it.is_served() || it.latency() < longest_wait / 10 * 7;
@@ -125,15 +136,15 @@ fn freezes(
     let mut answers = Vec::from_iter(answered.map(|request| request.to));
     answers.sort_unstable();
     let mut waiting: Vec<usize> = Vec::new();
-    let mut freezes: Vec<Freeze> = Vec::new();
-    for (index, request) in sent.iter().enumerate().filter(|(_, request)| is_theirs(request)) {
+    let mut waits: Vec<Wait> = Vec::new();
+    for (index, request) in sent.iter().enumerate().filter(|(_, it)| is_theirs(it) && !it.is_steady) {
         waiting.retain(|other| sent[*other].to > request.from);
         waiting.push(index);
-        // A request on a further connection shows by itself how those after it would fare.
-        if let Some(last) = freezes.last_mut() {
-            last.to = last.to.min(request.from);
+        // In a run of 0.6.0, a request on a further connection shows by itself how those after it would fare.
+        if let Some(last) = waits.last_mut().filter(|it| it.to > request.from) {
+            last.to = request.from;
         }
-        if waiting.len() < clients {
+        if waiting.len() < clients.max(1) {
             continue;
         }
         let to = waiting.iter().map(|it| sent[*it].to).min().unwrap_or(request.to);
@@ -148,18 +159,13 @@ fn freezes(
             let Request { is_timed, is_blocking, to, .. } = sent[*it];
             is_timed && !is_blocking && to <= answered.saturating_add(tolerance)
         });
-        if held.len() >= witnesses {
-            cold::sort_by_key(&mut held, |it| sent[*it].latency());
-            let is_of_shard =
-                request.shard.is_some() && waiting.iter().all(|it| sent[*it].shard == request.shard);
-            freezes.push(Freeze {
-                is_of_shard,
-                from: request.from,
-                to,
-                answered,
-                witness: held[held.len() - 1],
-            });
-        }
+        let is_paced = record.plan.rate.is_some_and(|rate| rate > 0.0);
+        let thawed = Some(answered).filter(|_| is_paced && held.len().min(clients) >= witnesses);
+        let candidates = if thawed.is_some() { &held } else { &waiting };
+        let witness = candidates.iter().copied().max_by_key(|it| sent[*it].latency()).unwrap_or(index);
+        let is_of_shard =
+            request.shard.is_some() && waiting.iter().all(|it| sent[*it].shard == request.shard);
+        waits.push(Wait { from: request.from, to, thawed, witness, is_of_shard });
     }
-    freezes
+    waits
 }

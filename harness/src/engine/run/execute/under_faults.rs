@@ -9,10 +9,9 @@ use tokio::task::JoinSet;
 use workloads::Generator;
 
 use super::{ExecuteError, Phases};
-use crate::engine::gather::parts;
 use crate::engine::load::backlog::HeldBack;
 use crate::engine::load::releases::{SharedLoad, UntilReleased};
-use crate::engine::load::{FurtherRequests, Load, Ramp, Renewal};
+use crate::engine::load::{Load, Ramp, Renewal};
 use crate::engine::plan::{Plan, driven};
 use crate::engine::run::cpu_usage::Stopwatch;
 use crate::engine::run::pacing::{self, UnderFaults};
@@ -50,10 +49,9 @@ impl Phases<'_> {
                 .spawn_on(spread.follow(Arc::clone(self.cluster), Arc::clone(self.recorder)), fault_runtime);
         }
         load.renewal = Renewal::of(self.plan);
-        load.further = FurtherRequests::of(self.plan).filter(|_| parts::delivery(self.plan).is_none());
         let loaded =
             load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
-        load.further = None;
+        load.remove_steady_client();
         load.end_growth();
         resharding.shutdown().await;
         if let Some(stopwatch) = stopwatch {

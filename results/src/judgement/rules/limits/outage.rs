@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::{Judged, Run, beside, nanoseconds};
+use crate::evidence::answers::Class;
 use crate::evidence::service::outages::Outage;
 use crate::evidence::service::{Kind, Part, Request, entrances};
 use crate::evidence::stalls::Stalls;
@@ -25,7 +26,7 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
         Judged::new(Limit::MaxOutage { ms }, status, text).over(from, to)
     };
     let is_proven = |outage: &Outage<'_>| stalls.remainder(outage.from, outage.to) > limit;
-    let too_long = outages.iter().rev().filter(|(_, it)| it.to - it.from > limit && !it.may_be_chance);
+    let too_long = outages.iter().rev().filter(|(_, it)| unthrottled_length(it) > limit && !it.may_be_chance);
     // An operation is named only if no wider part has failed, and a place if it has failed for much longer.
     let worst = too_long.max_by_key(|(part, it)| {
         let length = it.to - it.from;
@@ -44,8 +45,10 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
         let calls = ends.into_iter().flatten().map(|request| request.call).collect();
         return measured(status, outage.from, outage.to).saying(describe(run, *part, outage, ms), calls);
     }
-    if let Some(at_most) = outages.iter().map(|(_, it)| it.at_most).max().filter(|length| *length > limit) {
-        return unproven(at_most, ms, "too few were sent to prove one outage; raise --rate");
+    let longest = outages.iter().max_by_key(|(_, outage)| (outage.at_most, outage.to - outage.from));
+    if let Some((_, outage)) = longest.filter(|(_, outage)| outage.at_most > limit) {
+        let judged = unproven(outage.at_most, ms, &doubt(run, outage, limit));
+        return judged.over(outage.from, run.service.probable_end(outage));
     }
     let end = run.service.requests().last().map_or(0, |request| request.to);
     for entrances::Closure { from, to, seen } in entrances::closures(run.log) {
@@ -58,13 +61,44 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
             return unproven(to - from, ms, "").saying(sentence, Vec::new());
         }
     }
-    match outages.iter().map(|(_, outage)| outage).max_by_key(|outage| outage.until - outage.from) {
-        Some(outage) => measured(LimitStatus::Kept, outage.from, outage.until),
+    let spans = outages.iter().map(|(_, outage)| (outage.from, run.service.probable_end(outage)));
+    match spans.max_by_key(|(from, to)| to - from) {
+        Some((from, to)) => measured(LimitStatus::Kept, from, to),
         None => {
             let text = format!("no outage (limit {})", stated(ms));
             Judged::new(Limit::MaxOutage { ms }, LimitStatus::Kept, text)
         }
     }
+}
+
+/// Returns the length without the share that a rate limit has refused. Other users have a limit of their own.
+fn unthrottled_length(outage: &Outage<'_>) -> u64 {
+    let length = outage.to - outage.from;
+    let throttled = outage.requests.iter().filter(|request| request.class == Class::Throttled).count();
+    length - (length as f64 * throttled as f64 / outage.requests.len().max(1) as f64) as u64
+}
+
+/// Says why an outage that may have exceeded the limit is not proven, and which rate would decide.
+fn doubt(run: &Run<'_>, outage: &Outage<'_>, limit: u64) -> String {
+    let rate = run.plan.rate.filter(|rate| *rate > 0.0);
+    let is_throttled = |request: &Request<'_>| request.class == Class::Throttled;
+    let throttled = outage.requests.iter().filter(|request| is_throttled(request)).count();
+    if 2 * throttled > outage.requests.len() || throttled > 0 && outage.to - outage.from > limit {
+        let requests = run.service.requests();
+        let admitted =
+            1.0 - requests.iter().filter(|it| is_throttled(it)).count() as f64 / requests.len() as f64;
+        let lower = rate.map(|rate| format!(" to {}", (rate * admitted / 2.0).floor().max(1.0)));
+        return format!(
+            "a rate limit, which this load may have used up, refused {throttled} of the {}; lower --rate{}",
+            outage.requests.len(),
+            lower.unwrap_or_default()
+        );
+    }
+    // The doubt shrinks with the time between two requests, and a tenth of the limit is as close as clients agree.
+    let uncertainty = outage.at_most.saturating_sub(outage.to - outage.from);
+    let factor = (10.0 * uncertainty as f64 / limit as f64).clamp(2.0, 10.0);
+    let higher = rate.map(|rate| format!(" to {}", (rate * factor).ceil()));
+    format!("too few were sent to prove one outage; raise --rate{}", higher.unwrap_or_default())
 }
 
 /// The nodes are interchangeable, so a single one is no part.
