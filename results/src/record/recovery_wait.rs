@@ -102,6 +102,9 @@ pub struct ClientsSeen {
     /// How they were counted, so that a check can do it again. Version 0.6 lacks it, and keeps its counts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub counted: Option<Counted>,
+    /// The smallest share of failing requests, in percent, that those counts would have shown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub least_percent: Option<u8>,
     /// A lower rate, at which every request was answered afterwards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served_at_rate: Option<f64>,
@@ -199,6 +202,9 @@ pub struct PartSeen {
     /// Whether its latest failures are timeouts among answers that are slow too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_slow: bool,
+    /// Whether they are timeouts in reading a list that became slower as the load filled it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_outgrown: bool,
     /// In the first seconds of the load, unless a fault came earlier.
     pub at_first: Counts,
     /// Until the first fault.

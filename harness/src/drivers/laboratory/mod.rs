@@ -31,8 +31,6 @@ use trial::{Grade, Trial};
 
 /// Those of `ci/test`.
 const SEEDS: RangeInclusive<u64> = 1..=200;
-/// Those of them whose verdict is still wrong.
-const OPEN: [u64; 1] = [90];
 
 /// Passes the trial of each seed to `take`, in any order.
 fn simulate(seeds: RangeInclusive<u64>, take: impl FnMut(Trial) + Send) {
@@ -62,7 +60,7 @@ fn every_drawn_case_gets_its_true_verdict_also_from_check() {
             assert_eq!(trial.check(&trial.history_text()).reason, trial.results.reason, "{trial}");
         }
     });
-    assert_eq!(score.defects, OPEN, "{score}");
+    assert!(score.defects.is_empty(), "{score}");
     assert!([VALID, INVALID, NOT_RECOVERED].iter().all(|code| right_codes.contains(code)), "{score}");
     assert!(100 * right_codes.len() >= 85 * SEEDS.count(), "{score}");
 }
@@ -114,6 +112,9 @@ fn measure() {
                 "trace {} {:x} {} {}",
                 trial.case.seed, trial.trace, trial.results.exit_code, trial.results.reason
             );
+        }
+        if std::env::var_os("STORMGLASS_MEASUREMENTS").is_some() {
+            trial.disagreements().iter().for_each(|line| println!("{line}"));
         }
         if trial.is_defect() || first == last {
             println!("{trial}");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::case::Habit;
+use super::case::{Habit, Part};
 use super::oracle::VALID;
 use super::trial::{Grade, Trial};
 
@@ -31,6 +31,8 @@ pub(super) struct Score {
     unknown_without_harm: Rate,
     /// For each share of a broken part that did harm, how often the run failed, and how often it passed.
     by_percent: BTreeMap<u32, (Rate, Rate)>,
+    /// Of the passes of a service that fails a share of all requests, those that say they would have found it.
+    overstated: Rate,
     outages: Rate,
     latencies: Rate,
 }
@@ -48,6 +50,10 @@ impl Score {
             let (found, passed) = self.by_percent.entry(flaw.percent).or_default();
             found.add(grade == Grade::Right);
             passed.add(trial.results.exit_code == VALID);
+            let is_of_all = flaw.is_everywhere && matches!(flaw.part, Part::Node | Part::Pool);
+            if is_of_all && grade == Grade::WrongPass {
+                self.overstated.add(trial.least_percent().is_some_and(|least| least <= flaw.percent.into()));
+            }
         }
         // The independent client does not meet the rate limit.
         if !trial.case.has(Habit::RateLimit) {
@@ -67,6 +73,7 @@ impl fmt::Display for Score {
         for (percent, (found, passed)) in &self.by_percent {
             writeln!(f, "a part that fails {percent} %: found in {found}, passed in {passed}")?;
         }
+        writeln!(f, "wrong passes that name their share as one that would have shown: {}", self.overstated)?;
         writeln!(f, "longest outage within tolerance: {}", self.outages)?;
         writeln!(f, "p99 latency within tolerance: {}", self.latencies)
     }

@@ -116,6 +116,28 @@ impl Trial {
         Some((self.measured("max-latency")? - truth).abs() <= latency_tolerance(truth))
     }
 
+    /// Describes the measurements that are not those of the independent client.
+    pub(super) fn disagreements(&self) -> Vec<String> {
+        let both = [
+            ("max-outage", self.agrees_on_outage(), self.truth.longest_outage.unwrap_or_default()),
+            ("max-latency", self.agrees_on_p99(), self.truth.p99),
+        ];
+        let describe = |(kind, _, truth)| {
+            format!(
+                "{kind}: {:.3} s, but truly {truth:.3} s: {}",
+                self.measured(kind).unwrap_or_default(),
+                self.case
+            )
+        };
+        both.into_iter().filter(|(_, agrees, _)| *agrees == Some(false)).map(describe).collect()
+    }
+
+    /// Returns the smallest share of failures that a pass says it would have found.
+    pub(super) fn least_percent(&self) -> Option<i64> {
+        let log = NemesisLog::of(&self.history);
+        log.marks.iter().find_map(|mark| mark.value["seen"]["clients"]["least_percent"].as_int())
+    }
+
     pub(super) fn history_text(&self) -> String {
         let mut lines = Vec::new();
         for (index, event) in (0..).zip(self.history.events()) {

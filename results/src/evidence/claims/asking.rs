@@ -31,7 +31,7 @@ impl Questions<'_> {
         let for_requests = Duration::from_secs_f64((MIN_REQUESTS / self.rate).min(MAX_TIME_FOR_THEM));
         let for_streak = for_requests.max(self.time_limit / STREAK_DIVISOR).as_nanos() as u64;
         let demands =
-            if now < ledger.served_again_at() + for_streak { Demands::Streak } else { Demands::Answer };
+            if now < ledger.asked_again_at() + for_streak { Demands::Streak } else { Demands::Answer };
         self.adds_reads && ledger.has_few_good_reads(self.exempt) || ledger.is_open(demands, self.exempt, now)
     }
 }
@@ -96,7 +96,7 @@ impl<'a> Asking<'a> {
             }
             Stage::Extensions(_) => {
                 self.counted_at = now;
-                seen.parts = Some(ledger.notable_parts(exempt, now));
+                ledger.conclude(exempt, now, seen);
                 seen.counted =
                     Some(Counted { until: now, exempt: exempt.to_vec(), layout: ledger.layout().clone() });
                 seen.served_at_rate = None;

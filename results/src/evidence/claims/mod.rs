@@ -44,7 +44,7 @@ pub fn counted_log(history: &History, plan: &StoredPlan) -> NemesisLog {
         });
     if let Some((at, seconds, counted, mut seen)) = counted {
         let ledger = Ledger::at(counted.until, history, &log, counted.layout);
-        seen.parts = Some(ledger.notable_parts(&counted.exempt, counted.until));
+        ledger.conclude(&counted.exempt, counted.until, &mut seen);
         RecoveryWait { seconds, awaited: Sought::Clients(seen) }.replace_in(&mut log.marks[at]);
     }
     log

@@ -5,10 +5,10 @@
 use crate::evidence::claims::sample::Sample;
 use crate::evidence::ledger::Ledger;
 use crate::evidence::thresholds::shares::{
-    DECLINE, FULL_STREAK, LIKELY, MANY_FAILURES, MIN_FAILURES, MOSTLY, NO_PROOF_POSSIBLE, ODDS_AGAINST_LUCK,
-    OFTEN, PROOF_OF_SHARE, PROOF_OF_SILENCE, SAMPLE, STREAK_OF_SUSPECT, SUSPICION,
+    DECLINE, FULL_STREAK, LIKELY, MANY_FAILURES, MIN_FAILURES, MISSED, MOSTLY, NO_PROOF_POSSIBLE,
+    ODDS_AGAINST_LUCK, OFTEN, PROOF_OF_SHARE, PROOF_OF_SILENCE, SAMPLE, STREAK_OF_SUSPECT, SUSPICION,
 };
-use crate::record::recovery_wait::{Counts, PartSeen};
+use crate::record::recovery_wait::{ClientsSeen, Counts, PartSeen};
 use crate::text::words::{clean, counted, number};
 
 pub(crate) const CHANGES: &str = "changes";
@@ -47,12 +47,17 @@ impl Ledger {
     pub fn is_open(&self, demands: Demands, exempt: &[String], now: u64) -> bool {
         let is_open =
             |part: &PartSeen| part.is_open(demands) || demands != Demands::NoSymptom && part.may_relapse();
+        // More requests would only fill a list further.
+        let is_open =
+            |part: &PartSeen| is_open(part) && !(part.is_outgrown && part.standing() != Standing::Shown);
         now < self.assertions_stop_at() || self.parts(exempt, now).iter().any(is_open)
     }
 
-    /// Returns the parts whose recovery is not plain to see.
-    pub(super) fn notable_parts(&self, exempt: &[String], now: u64) -> Vec<PartSeen> {
-        self.parts(exempt, now).into_iter().filter(|part| part.is_open(Demands::Answer)).collect()
+    /// Puts the parts whose recovery is not plain to see into `seen`, and what these counts could have shown.
+    pub(super) fn conclude(&self, exempt: &[String], now: u64, seen: &mut ClientsSeen) {
+        let parts = self.parts(exempt, now);
+        seen.least_percent = parts.first().and_then(PartSeen::least_percent);
+        seen.parts = Some(parts.into_iter().filter(|part| part.is_open(Demands::Answer)).collect());
     }
 
     /// Returns whether further reads at the address of this client would say more about it.
@@ -109,6 +114,20 @@ impl PartSeen {
         earlier.into_iter().filter(|earlier| earlier.good > 0.0).map(move |earlier| (earlier, lately))
     }
 
+    /// Returns the smallest share of failures that its requests since healing would have met, and that those before
+    /// the faults could prove to be new.
+    fn least_percent(&self) -> Option<u8> {
+        let earlier = Sample::of_failed(self.before_faults);
+        let is_found = |percent: &u8| {
+            let later = Sample { good: f64::from(100 - percent), bad: f64::from(*percent) };
+            let passes = (1.0 - later.share()).powf(self.since_healing.total() as f64);
+            passes <= MISSED
+                && later.exceeds(earlier)
+                && later.possible_evidence_against(earlier) >= PROOF_OF_SHARE
+        };
+        (1..100).find(is_found).filter(|_| !self.is_shard && !self.is_new_connections)
+    }
+
     fn has_worked(&self) -> bool {
         self.before_faults.answers() > 0 || self.before_healing.answers() > 0
     }
@@ -140,7 +159,8 @@ impl PartSeen {
         let is_new = is_often(self.lately) && is_often(self.since_healing)
             || self.has_declined_since(self.before_faults);
         let has_grown = is_often(self.lately) && self.has_declined_since(self.at_first)
-            || self.fails_unlike_service(MOSTLY, PROOF_OF_SILENCE);
+            || self.fails_unlike_service(MOSTLY, PROOF_OF_SILENCE)
+            || self.fails_unlike_service(OFTEN, PROOF_OF_SHARE);
         // New connections are too few for those numbers.
         let keeps_failing =
             self.is_new_connections && self.lately.failed > 0 && self.relapses.failed >= MIN_FAILURES;
@@ -236,7 +256,7 @@ impl PartSeen {
         let is_unlikely = |(earlier, lately): (Sample, Sample)| earlier.share().powf(lately.bad) < LIKELY;
         if self.has_turned() || self.since_healing.failed >= MIN_FAILURES && is_worse(|counts| counts.failed)
         {
-            if self.is_slow { Standing::Slow } else { Standing::Broken }
+            if self.is_slow || self.is_outgrown { Standing::Slow } else { Standing::Broken }
         } else if self.lately.unmarked + self.lately.usual > 0
             && is_worse(if is_silent { unserved } else { Counts::failures })
         {
@@ -296,6 +316,13 @@ impl PartSeen {
                 "none of the {} succeeded after healing, but clients sent only {}; raise --recovery-limit or --rate",
                 self.name(),
                 counted(self.since_healing.total(), "request")
+            ),
+            Standing::Slow | Standing::NoBaseline if self.is_outgrown => format!(
+                "{} of the last {} {} failed, after reads had become slower as the load added data; raise \
+                 --op-timeout, or lower --rate or --time-limit",
+                unserved(self.lately),
+                number(self.lately.total()),
+                self.name(),
             ),
             Standing::Slow => format!(
                 "{counts}. The others were slow too; raise --op-timeout, or lower --rate or the machine's load"

@@ -113,6 +113,8 @@ impl ClientsSeen {
     fn success(&self) -> String {
         if self.needs_one {
             "a client was served".to_owned()
+        } else if let Some(percent) = self.least_percent.filter(|_| self.down.damaged.is_empty()) {
+            format!("every client was served; failures of {percent} % would have shown")
         } else if self.down.damaged.is_empty() {
             "every client was served".to_owned()
         } else {

@@ -8,16 +8,19 @@
 //! | `cell` | the answers of one operation at one address |
 //! | `parts` | the sums of those cells: the whole service, each operation, each address, and its reads and changes |
 //! | `silent_shards`, `new_connections` | the parts for which the others would cover in a sum |
+//! | `growth` | whether the load has filled a list until its reads time out |
 //! | `assertions` | whether the plain assertions have stopped failing |
 
 mod assertions;
 mod cell;
 pub(crate) mod entries;
+mod growth;
 mod new_connections;
 mod parts;
 mod silent_shards;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::ops::Range;
 
 use checkers::{Event, EventType, Extra, History, Name};
 
@@ -37,6 +40,7 @@ use crate::text::shorten;
 use assertions::Assertions;
 use cell::{Answer, Cell, Side};
 use entries::{Entries, Entry, Seen};
+use growth::Growth;
 use new_connections::NewConnections;
 use silent_shards::SilentShards;
 
@@ -57,6 +61,9 @@ pub struct Ledger {
     /// The errors of certain failures.
     of_failures: HashSet<Wording>,
     assertions: Assertions,
+    /// The reads of a set.
+    growth: Growth,
+    served_changes: u64,
     /// The latest `cas` requests that have not matched.
     mismatches: u64,
     /// The ids of the faults that are not healed.
@@ -71,6 +78,8 @@ pub struct Ledger {
     /// When the load last went on after a pause, in which no part was asked.
     resumed_at: u64,
     last_operation_at: u64,
+    /// From the last request of the load until the recovery phase.
+    end_of_load: Range<u64>,
     /// When each node last served a change.
     changed_at: BTreeMap<Name, u64>,
 }
@@ -88,6 +97,8 @@ impl Ledger {
             usual: HashSet::new(),
             of_failures: HashSet::new(),
             assertions: Assertions::default(),
+            growth: Growth::default(),
+            served_changes: 0,
             mismatches: 0,
             in_force: BTreeSet::new(),
             is_counting: false,
@@ -98,6 +109,7 @@ impl Ledger {
             served_again_at: BTreeMap::new(),
             resumed_at: 0,
             last_operation_at: 0,
+            end_of_load: 0..0,
             changed_at: BTreeMap::new(),
         }
     }
@@ -133,6 +145,9 @@ impl Ledger {
         if is_invoke && event.time > previous.saturating_add(PAUSE) {
             self.resumed_at = event.time;
         }
+        if is_invoke && !self.shards.is_recovering {
+            self.end_of_load = event.time..event.time;
+        }
         if let Some(entry) = entry {
             self.count(entry, event);
         }
@@ -147,10 +162,11 @@ impl Ledger {
         self.healed_at
     }
 
-    /// Returns when the system first served after that.
-    pub(crate) fn served_again_at(&self) -> u64 {
-        let since_healing = self.served_again_at.values().filter(|time| **time >= self.healed_at);
-        since_healing.min().copied().unwrap_or(self.healed_at)
+    /// Returns from when on every address that serves has been asked since then. The time in which the load only
+    /// waited for its last answers does not count.
+    pub(crate) fn asked_again_at(&self) -> u64 {
+        let served = self.served_again_at.values().copied().fold(self.healed_at, u64::max);
+        served + self.end_of_load.end.saturating_sub(self.end_of_load.start.max(served))
     }
 
     /// Returns whether this node has served a change since healing, which a standby has not.
@@ -169,6 +185,7 @@ impl Ledger {
                 phase::RECOVERY => {
                     self.end_baseline(event.time);
                     self.in_force.clear();
+                    self.end_of_load.end = event.time;
                     self.shards.is_recovering = true;
                     self.new_connections.recovery_began.get_or_insert(event.time);
                 }
@@ -277,9 +294,17 @@ impl Ledger {
         let address = client % self.layout.addresses.len().max(1);
         if class == Class::Served {
             self.note_success(event, address, is_change);
+            self.served_changes += u64::from(is_change);
+            let is_calm = self.in_force.is_empty() && from >= self.healed_at;
+            if is_calm && !is_change && event.is_list() {
+                self.growth.note(event.time.saturating_sub(from), self.served_changes);
+            }
         }
         if is_change {
             self.shards.note(event, sighting);
+        }
+        // The steady client keeps its connections.
+        if is_change && !model::steady::is_steady(process) {
             let error =
                 (sighting == Sighting::Failed).then(|| shorten(&wording::text(fields), MAX_ERROR_CHARS));
             self.new_connections.note(client as u32, from, error);
@@ -294,6 +319,7 @@ impl Ledger {
             first_sent: from,
             ..Cell::default()
         });
+        cell.is_change = is_change;
         cell.all.add(sighting);
         let was_serving =
             self.served_again_at.get(&address).is_some_and(|it| (self.healed_at..from).contains(it));

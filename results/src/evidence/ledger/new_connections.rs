@@ -48,8 +48,9 @@ impl NewConnections {
 
     /// Returns the last periods from their first failure on, if each client has one. A single client may only have lost
     /// one of several addresses.
-    pub(super) fn troubled(&self, healed_at: u64) -> Option<Vec<Period>> {
-        let since = self.recovery_began?.saturating_sub(LAST_OF_LOAD).max(healed_at);
+    pub(super) fn troubled(&self, healed_at: u64, timeout: u64) -> Option<Vec<Period>> {
+        // A client whose connection hangs opens no other until its timeout.
+        let since = self.recovery_began?.saturating_sub(LAST_OF_LOAD + 2 * timeout).max(healed_at);
         let late = self.periods.iter().copied().filter(|it| it.from >= since);
         let periods = Vec::from_iter(late.skip_while(|it| it.sighting == Sighting::Served));
         let has_failed =
@@ -65,7 +66,9 @@ mod tests {
 
     #[test]
     fn only_late_failures_of_every_client_count() {
-        for (failing_clients, until, is_troubled) in [(2, 100, true), (1, 100, false), (2, 70, false)] {
+        for (failing_clients, until, timeout, is_troubled) in
+            [(2, 100, 0, true), (1, 100, 0, false), (2, 70, 0, false), (2, 70, SECOND, true)]
+        {
             let mut seen = NewConnections {
                 clients: vec![0, 1],
                 recovery_began: Some(10 * SECOND),
@@ -75,7 +78,7 @@ mod tests {
                 let fails = (30..until).contains(&tenth) && tenth % 10 == 3 && client < failing_clients;
                 seen.note(client, tenth * SECOND / 10, fails.then(String::new));
             }
-            assert_eq!(seen.troubled(0).is_some(), is_troubled);
+            assert_eq!(seen.troubled(0, timeout).is_some(), is_troubled);
         }
     }
 }

@@ -73,7 +73,7 @@ impl Ledger {
     }
 
     fn see_new_connections(&self) -> Option<PartSeen> {
-        let periods = self.new_connections.troubled(self.healed_at)?;
+        let periods = self.new_connections.troubled(self.healed_at, self.layout.op_timeout)?;
         let earlier = Counts { served: self.new_connections.flawless, ..Counts::default() };
         let cell = Cell {
             all: [earlier, periods.iter().map(|it| it.sighting).collect()].into_iter().sum(),
@@ -151,6 +151,7 @@ impl Ledger {
                 .reduce(u64::saturating_add),
             streak: count(&answers[after_failures..]).answers(),
             is_slow: self.is_only_slow(&answers[answers.len() / 2..]),
+            is_outgrown: self.is_outgrown(cells, since),
             is_asked: self.is_asked(cells, all.total(), now),
             error: last_failing.and_then(|cell| cell.last_error.clone()),
             ..PartSeen::default()
@@ -166,6 +167,18 @@ impl Ledger {
         let are_timeouts = 4 * lasting(self.layout.op_timeout / 2).failures() > 3 * failures;
         let slow_answers = lasting(self.layout.op_timeout / 4).answers();
         are_timeouts && 3 * slow_answers >= failures && 5 * slow_answers >= lasting(0).answers()
+    }
+
+    /// Returns whether most failures since this time are timeouts in reading a list that the load has filled.
+    fn is_outgrown(&self, cells: &[&Cell], since: u64) -> bool {
+        let timeout = self.layout.op_timeout;
+        let failures = |cell: &Cell, least: u64| {
+            cell.since(since).filter(|it| it.sighting.is_failure() && it.to - it.from >= least).count()
+        };
+        let all = || cells.iter().map(|cell| failures(cell, 0)).sum::<usize>();
+        let of_reads =
+            || cells.iter().filter(|it| !it.is_change).map(|it| failures(it, timeout / 2)).sum::<usize>();
+        self.growth.explains_timeouts(self.served_changes, timeout) && 2 * of_reads() > all()
     }
 
     /// Returns whether further requests can be expected. A generator may have used an operation up.
