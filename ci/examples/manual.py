@@ -44,10 +44,21 @@ class Script:
 
 @dataclass(frozen=True)
 class File:
-    """A code block whose first line is a comment with a file name."""
+    """A code block whose first line is a comment with a file name, or that replaces a function of a Python file."""
 
     name: str
     text: str
+    function: str | None = None
+
+    def applied_to(self, earlier: str) -> str:
+        """Returns the file's new content."""
+        if self.function is None:
+            return self.text
+        pattern = rf"^def {self.function}\(.*?\n(?=\n*(?:\S|\Z))"
+        changed, count = re.subn(pattern, lambda _: self.text, earlier, flags=re.DOTALL | re.MULTILINE)
+        if count != 1:
+            raise PageError(f"{self.name} has {count} functions `{self.function}` to replace")
+        return changed
 
 
 def pages() -> list[Path]:
@@ -95,5 +106,7 @@ def steps(page: str) -> Iterator[Script | File]:
             continue
         if named := re.match(r"(?:#|//) ([\w/-]+\.\w+)\n", block["text"]):
             yield File(named[1], block["text"])
+        elif replaced := re.search(r"Replace `(\w+)` in `([\w/-]+\.py)`:\s*\Z", page[: block.start()]):
+            yield File(replaced[2], block["text"], function=replaced[1])
         elif block["mark"] == "sh":
             yield Script(list(commands(block["text"])), outputs.get(index))

@@ -32,7 +32,7 @@ class Shell:
         # An earlier command may have changed the directory.
         path = Path(f"/proc/{self.bash.pid}/cwd", file.name)
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(file.text)
+        path.write_text(file.applied_to(path.read_text() if path.exists() else ""))
 
     def run(self, command: Command) -> str:
         """Returns the standard output, or the error of a refusal. Raises `PageError` at an unexpected exit code."""
