@@ -100,9 +100,14 @@ function shapesOf(band, scale) {
   }));
 }
 
+// As in `workloads/model/src/steady.rs`. Each connection of the steady client is shown as a further client.
+const FIRST_STEADY_PROCESS = 1e9;
+const STEADY_CONNECTIONS = 32;
+
 /** The client of a process. After an unknown outcome, a client continues as a new process. */
 export function clientOf({clients}, process) {
-  return clients ? process % clients : process;
+  if (!clients) return process;
+  return process >= FIRST_STEADY_PROCESS ? clients + process % (clients * STEADY_CONNECTIONS) : process % clients;
 }
 
 /** Who was primary from when to when, out of the moments at which that changed. */

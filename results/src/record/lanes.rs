@@ -35,8 +35,9 @@ impl Clients {
         })
     }
 
+    /// Each connection of the steady client is a further client, because their requests overlap.
     pub(crate) fn number(self, process: u32) -> u32 {
-        self.0.map_or(process, |count| process % count)
+        self.0.and_then(|count| model::steady::seat(process, count)).unwrap_or(process)
     }
 }
 
@@ -126,5 +127,6 @@ mod tests {
         assert_eq!(Clients::infer(&history(&lines.replace("info", "ok"))), None);
         let clients = Clients(Clients::infer(&history(&lines.replace("\"process\":3", "\"process\":1"))));
         assert_eq!([2, 1].map(|process| clients.number(process)), [0, 1]);
+        assert_eq!([0, 1].map(|ordinal| clients.number(model::steady::first_process(1, ordinal, 2))), [3, 5]);
     }
 }

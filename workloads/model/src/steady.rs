@@ -15,7 +15,7 @@ pub fn is_steady(process: u32) -> bool {
 
 /// Returns by how much the process of a connection grows, in a load with so many `clients`.
 pub fn stride(clients: u32) -> u32 {
-    clients * CONNECTIONS
+    clients.saturating_mul(CONNECTIONS)
 }
 
 /// Returns the first process of the connection with this `ordinal` among those that belong to `client`.
@@ -26,7 +26,7 @@ pub fn first_process(client: u32, ordinal: u32, clients: u32) -> u32 {
 /// Returns a number that only the successive processes of one client, or of one steady connection, have in common.
 pub fn seat(process: u32, clients: u32) -> Option<u32> {
     match is_steady(process) {
-        true => Some(clients + process.checked_rem(stride(clients))?),
+        true => Some(clients.saturating_add(process.checked_rem(stride(clients))?)),
         false => process.checked_rem(clients),
     }
 }
