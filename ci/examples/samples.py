@@ -53,12 +53,17 @@ def printed(page: Path, text: str, options: Options) -> list[tuple[Output, str]]
     with tempfile.TemporaryDirectory(prefix="samples-") as name:
         directory = Path(name).resolve()
         with shell.started(options.binary, directory) as bash:
+            has_skipped = False
             for step in steps:
                 if isinstance(step, File):
-                    bash.write(step)
+                    # A skipped command may have created or entered the directory of the file that a fix changes.
+                    if not (step.function and has_skipped):
+                        bash.write(step)
                 elif step.output and is_wanted(step, options):
                     texts = [bash.run(command) for command in step.commands]
                     samples.append((step.output, texts[-1].replace(str(directory), "/home/you")))
+                else:
+                    has_skipped = True
         if options.pictures and page.resolve() in pictures.PAGES:
             pictures.take(page, options.binary, directory)
     return samples
