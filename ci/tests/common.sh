@@ -25,4 +25,4 @@ export SSH_TESTS=ssh::user_config::
 # Every call selects the whole workspace. With other packages, the features could differ, and libraries would be
 # built twice.
 # Tests send signals, which a process inherits as ignored from `nohup` or from a background job.
-run_tests() { env --default-signal cargo test --workspace --locked --no-fail-fast "$@"; }
+run_tests() { env --default-signal cargo test --workspace --locked --no-fail-fast --profile "$TEST_PROFILE" "$@"; }
