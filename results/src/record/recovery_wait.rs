@@ -215,7 +215,9 @@ pub struct PartSeen {
     pub before_healing: Counts,
     /// The latest after that.
     pub since_healing: Counts,
-    /// The later half of those.
+    /// The same for all other requests.
+    pub(crate) others_since_healing: Counts,
+    /// The later half of `since_healing`.
     pub lately: Counts,
     /// From the first answer since healing until the last failure.
     pub relapses: Counts,

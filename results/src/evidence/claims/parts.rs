@@ -66,6 +66,14 @@ impl Ledger {
         reads.streak < STREAK_OF_SUSPECT || !reads.has_lasting_streak()
     }
 
+    /// Returns whether some reads have failed, and further changes would say nothing more.
+    pub fn has_only_reads_in_doubt(&self, exempt: &[String], now: u64) -> bool {
+        let parts = self.parts(exempt, now);
+        let is_open =
+            |changes, demands| parts.iter().any(|it| it.changes == Some(changes) && it.is_open(demands));
+        is_open(false, Demands::NoSymptom) && !is_open(true, Demands::Streak)
+    }
+
     /// Returns whether the reads at an address seem to work, but are too few to rule out luck.
     pub(super) fn has_few_good_reads(&self, exempt: &[String]) -> bool {
         self.reads_by_address(exempt).any(|reads| {
@@ -77,12 +85,12 @@ impl Ledger {
     /// Returns whether the verdict may depend on a part that has had too few requests, as one whose requests hang.
     pub(super) fn lacks_requests(&self, exempt: &[String], now: u64) -> bool {
         let parts = self.parts(exempt, now);
-        let is_suspect = |part: &PartSeen| {
-            part.is_open(Demands::Answer)
-                && part.lately.total() < SAMPLE
-                && part.fails_unlike_service(OFTEN / 2.0, SUSPICION)
-        };
-        parts.iter().any(is_suspect) && parts.iter().all(|part| part.standing() != Standing::Broken)
+        let is_suspect = |part: &PartSeen| part.is_open(Demands::Answer) && part.is_suspect();
+        let mut broken = parts.iter().filter(|part| part.standing() == Standing::Broken).peekable();
+        match broken.peek() {
+            Some(_) => broken.all(PartSeen::may_have_come_back),
+            None => parts.iter().any(is_suspect),
+        }
     }
 
     /// Returns the share of successes if the failures are spread as evenly as those of a rate limit.
@@ -142,14 +150,40 @@ impl PartSeen {
     }
 
     fn fails_unlike_service(&self, share: f64, proof: f64) -> bool {
+        Sample::of_failed(self.since_healing).exceeds(Sample::of_failed(self.before_faults))
+            && self.fails_more_than(self.service_before_faults, share, proof)
+    }
+
+    /// The other parts have many requests also where few came before the faults. It may always have differed from them.
+    fn fails_unlike_others(&self, share: f64, proof: f64) -> bool {
+        let before = Sample::of_failed(self.before_faults);
+        let others = Sample::of_failed(self.others_since_healing);
+        let has_differed = before.exceeds(others) && before.evidence_against(others) >= SUSPICION;
+        !has_differed && self.fails_more_than(self.others_since_healing, share, proof)
+    }
+
+    fn fails_more_than(&self, usual: Counts, share: f64, proof: f64) -> bool {
         let since = Sample::of_failed(self.since_healing);
-        let usual = Sample::of_failed(self.service_before_faults);
+        let usual = Sample::of_failed(usual);
+        // A suspicion only asks for more requests. Still, a first failure can be a connection that the fault has broken.
+        let least = if proof > SUSPICION { MIN_FAILURES } else { MIN_FAILURES - 1 };
         self.before_faults.answers() > 0
-            && since.exceeds(Sample::of_failed(self.before_faults))
-            && self.since_healing.failed >= MIN_FAILURES
+            && self.since_healing.failed >= least
             && since.share().min(Sample::of_failed(self.lately).share()) >= share
             && since.exceeds(usual)
             && since.evidence_against(usual) >= proof
+    }
+
+    /// Returns whether its few requests since healing have failed too often to pass without more of them.
+    fn is_suspect(&self) -> bool {
+        let share = OFTEN / 2.0;
+        self.lately.total() < SAMPLE
+            && (self.fails_unlike_service(share, SUSPICION) || self.fails_unlike_others(share, SUSPICION))
+    }
+
+    /// Returns whether its failures seem to have ended, too recently for its counts to show that.
+    fn may_have_come_back(&self) -> bool {
+        self.streak >= STREAK_OF_SUSPECT && self.outlasts(self.streak_between_relapses)
     }
 
     /// Frequent failures pass as steady errors only if the run saw them from its start.
@@ -164,7 +198,10 @@ impl PartSeen {
         // New connections are too few for those numbers.
         let keeps_failing =
             self.is_new_connections && self.lately.failed > 0 && self.relapses.failed >= MIN_FAILURES;
-        keeps_failing || self.since_healing.failed >= MANY_FAILURES && (was_flawless && is_new || has_grown)
+        let are_many = self.since_healing.failed >= MANY_FAILURES;
+        keeps_failing
+            || self.fails_unlike_others(OFTEN, PROOF_OF_SHARE)
+            || are_many && (was_flawless && is_new || has_grown)
     }
 
     fn has_declined_since(&self, earlier: Counts) -> bool {

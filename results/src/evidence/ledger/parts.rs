@@ -49,8 +49,9 @@ impl Ledger {
             parts.push(PartSeen { address, changes: Some(is_change), ..see(&|_, other| other == side) });
         }
         for ((f, side), cell) in self.cells.iter().filter(|_| self.layout.addresses.len() > 1) {
-            // There are many of these, and each is rare. So a run waits only for one that has failed.
-            if sides.contains(side) && cell.since(self.healed_at).any(|answer| answer.sighting.is_failure()) {
+            // There are many of these, and each is rare. So a run waits only for one that has failed last, or since healing.
+            let mut latest = cell.since(self.healed_at).chain(cell.recent.back().copied());
+            if sides.contains(side) && latest.any(|answer| answer.sighting.is_failure()) {
                 let (operation, address) = (Some(f.to_string()), self.layout.addresses.get(side.0).cloned());
                 parts.push(PartSeen { operation, address, ..self.see(&[cell], now) });
             }
@@ -64,12 +65,13 @@ impl Ledger {
             }
         }
         parts.extend(self.shards.part());
-        let service_before_faults = parts[0].before_faults;
+        let PartSeen { before_faults: service_before_faults, since_healing, .. } = parts[0];
+        for part in &mut parts {
+            part.service_before_faults = service_before_faults;
+            part.others_since_healing = since_healing.without(part.since_healing);
+        }
+        parts.extend(self.see_new_connections());
         parts
-            .into_iter()
-            .map(|part| PartSeen { service_before_faults, ..part })
-            .chain(self.see_new_connections())
-            .collect()
     }
 
     fn see_new_connections(&self) -> Option<PartSeen> {
@@ -105,8 +107,10 @@ impl Ledger {
             let is_unknown = seen.before_faults.total() == 0 && seen.before_healing.served > 0;
             if is_serving {
                 in_service.insert(side);
-                // Reads can be too rare to have reached every address before the faults.
-                let was_standby = !has_served && (side.1 || seen.before_faults.total() > 0);
+                // Reads can be too rare to have reached every address before the faults, or all meet a rate limit.
+                let took_changes = || self.see_side((side.0, true)).before_faults.served > 0;
+                let was_standby =
+                    !has_served && (side.1 || seen.before_faults.total() > 0 && !took_changes());
                 successors[usize::from(side.1)] += usize::from(was_standby);
             } else if has_served || is_unknown {
                 stopped.push(side);
