@@ -45,7 +45,9 @@ pub mod baseline {
     /// So many requests show later that a third fails, and so many that a twentieth does.
     pub const FEW: u64 = 30;
     pub const MANY: u64 = 150;
-    /// The first fault waits for them for at most this long, because faults matter more.
+    /// Each address gets so many reads early, if the load seldom sends one. One alone could fail by chance.
+    pub const RARE_READS: u32 = 3;
+    /// The first fault waits for requests for at most this long, because faults matter more.
     pub const MAX_WAIT: Duration = Duration::from_secs(4);
 }
 

@@ -65,6 +65,21 @@ fn every_drawn_case_gets_its_true_verdict_also_from_check() {
     assert!(100 * right_codes.len() >= 85 * SEEDS.count(), "{score}");
 }
 
+/// In each of these, a part that has few requests fails at least half of them.
+#[test]
+fn a_rare_part_that_fails_often_does_not_pass() {
+    for seed in [2_002_793, 2_004_257, 2_006_716, 2_008_898, 2_001_388, 2_003_643, 2_005_175, 2_007_702] {
+        let trial = Trial::of(seed);
+        assert_ne!(trial.results.exit_code, VALID, "{trial}");
+    }
+}
+
+#[test]
+fn a_part_that_comes_back_just_before_the_limit_is_not_accused() {
+    let trial = Trial::of(2_009_606);
+    assert!(trial.grade() == Grade::Right, "{trial}");
+}
+
 /// Returns a run in which only the counts of a part show that the system has not recovered.
 fn with_broken_part() -> Trial {
     let is_partly_broken = |seed: &u64| {

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `recovery` | the recovery phase: the clients, the parts and the nodes |
 //! | `final_reads` | the final phase: lagging nodes, missing elements and unfinished jobs |
-//! | `login` | a new login |
+//! | `first_reads`, `login` | a baseline for rare reads; a new login, before the faults and after them |
 //! | `waits` | records a wait |
 //! | `parts` | says which parts must work again after each fault |
 //! | `first_delivery` | waits until a service has delivered an element before the load |
@@ -17,6 +17,7 @@
 pub(crate) mod broken_rules;
 pub(super) mod final_reads;
 pub(super) mod first_delivery;
+pub(super) mod first_reads;
 pub(super) mod job_reports;
 pub(super) mod listing;
 pub(super) mod login;

@@ -43,6 +43,7 @@ use super::shared::SharedServers;
 use super::witness::Witness;
 use super::{monitor, proxied, reference_jobs, support};
 use crate::engine::gather::final_reads::FinalPhase;
+use crate::engine::gather::first_reads::WithFirstReads;
 use crate::engine::gather::job_reports::JobReports;
 use crate::engine::gather::recovery::RecoveryPhase;
 use crate::engine::gather::{HealedRun, parts};
@@ -390,6 +391,7 @@ impl Phases<'_> {
             None if let Some(spread) = self.spread.get() => spread.generator(),
             None => generators.load(workload.generator(&workload_options)),
         };
+        generator = Box::new(WithFirstReads::new(generator, self.plan, self.addresses().len()));
         if workload.takes_turns() {
             generator = self.rate().share(generator, self.plan.concurrency);
         }

@@ -5,11 +5,12 @@ use std::time::Duration;
 use results::internal::{Asking, Awaited, ClientsSeen, OpenCall, PartsNeed, Questions, forgotten_calls};
 use results::nemesis::NemesisLog;
 use workloads::generator::per_second;
-use workloads::{Capability, Generator, GeneratorExt};
+use workloads::{Generator, GeneratorExt};
 
 use super::RecoveryPhase;
 use super::rare_reads::WithRareReads;
 use super::until_settled::{Claims, UntilSettled};
+use crate::engine::gather::first_reads::rare_read;
 use crate::engine::gather::{Claim, Extension, HealedRun, Inquiry};
 use crate::engine::load::backlog::HeldBack;
 use crate::engine::load::{Load, LoadError};
@@ -90,8 +91,7 @@ impl RecoveryPhase<'_> {
         seen: &mut ClientsSeen,
     ) -> Result<NemesisLog, LoadError> {
         let HealedRun { plan, runner, recorder, .. } = self.run;
-        let adds_reads =
-            plan.has_own_code() && plan.custom.is_none() && plan.workload.requires() == [Capability::Set];
+        let adds_reads = rare_read(plan).is_some();
         let questions = Questions { exempt, rate: plan.rate, time_limit: plan.time_limit, adds_reads };
         let claims = Claims { run: self.run, questions };
         let mut inquiry = Parts {

@@ -1,9 +1,12 @@
 //! Adds reads to a load that seldom sends one, until the reads at each address have shown whether they work.
+//!
+//! While only reads are in doubt, the load slows down, because each element that it adds makes them longer.
 
 use checkers::Event;
 use workloads::{Context, Generator, Next, Op, Thread};
 
 use super::until_settled::Claims;
+use crate::engine::gather::first_reads::rare_read;
 
 /// A read returns the whole set, so this bounds the history, in ns.
 const INTERVAL: u64 = 100_000_000;
@@ -20,19 +23,35 @@ pub(super) struct WithRareReads<'a, G> {
     sent: u32,
     /// The load keeps every second operation.
     is_turn_of_load: bool,
+    /// When the load may send its next operation, and when to look again whether its changes are in doubt.
+    load_due: u64,
+    looks_at: u64,
 }
 
 impl<'a, G> WithRareReads<'a, G> {
     pub(super) fn new(load: G, claims: Claims<'a>) -> Self {
-        let operations = claims.run.plan.workload.operations();
-        let read = operations.into_iter().find(|it| claims.questions.adds_reads && it.read_only);
+        let read = rare_read(claims.run.plan);
         WithRareReads {
             load,
             claims,
-            read: read.map(|it| it.example),
+            read,
             due: 0,
             sent: 0,
             is_turn_of_load: false,
+            load_due: 0,
+            looks_at: 0,
+        }
+    }
+
+    /// Takes the time of each operation of the load.
+    fn pace_load(&mut self, now: u64) {
+        if self.read.is_none() || now < self.looks_at {
+            return;
+        }
+        self.looks_at = now + INTERVAL;
+        let exempt = self.claims.questions.exempt;
+        if self.claims.run.recorder.ledger(|it| it.has_only_reads_in_doubt(exempt, now)) == Some(true) {
+            self.load_due = self.looks_at;
         }
     }
 
@@ -60,11 +79,20 @@ impl<'a, G> WithRareReads<'a, G> {
 
 impl<G: Generator> Generator for WithRareReads<'_, G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        self.next_read(ctx).unwrap_or_else(|| {
-            let next = self.load.next(ctx);
-            self.is_turn_of_load &= !matches!(next, Next::Invoke(..));
-            next
-        })
+        let is_load_held = ctx.time < self.load_due;
+        self.is_turn_of_load &= !is_load_held;
+        if let Some(read) = self.next_read(ctx) {
+            return read;
+        }
+        if is_load_held {
+            return Next::Pending(Some(self.load_due));
+        }
+        let next = self.load.next(ctx);
+        if matches!(next, Next::Invoke(..)) {
+            self.is_turn_of_load = false;
+            self.pace_load(ctx.time);
+        }
+        next
     }
 
     fn update(&mut self, thread: Thread, event: &Event) {

@@ -39,15 +39,21 @@ impl Phases<'_> {
         false
     }
 
+    /// Returns the nodes that the clients get in turn.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        let mut addresses = self.cluster.serving().to_vec();
+        if !self.plan.fronts.is_empty() {
+            addresses.truncate(self.plan.fronts.len());
+        }
+        addresses
+    }
+
     pub(super) fn open_ledger(&self) {
         // Scenarios follow their own objects.
         if !self.plan.gathers_evidence || self.scenarios.is_some() {
             return;
         }
-        let mut addresses = self.cluster.serving().to_vec();
-        if !self.plan.fronts.is_empty() {
-            addresses.truncate(self.plan.fronts.len());
-        }
+        let addresses = self.addresses();
         let op_timeout = self.plan.op_timeout.as_nanos() as u64;
         let layout = ClientLayout { addresses, clients: self.plan.concurrency, op_timeout };
         self.recorder.count_in(Ledger::new(self.plan.progress(), layout));
