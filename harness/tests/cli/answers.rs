@@ -50,7 +50,7 @@ fn run(dir: &TestDir, mode: Option<&str>, args: &str) -> Option<Ended> {
 }
 
 #[test]
-fn a_held_element_is_awaited_and_a_lost_one_is_reported() {
+fn live_a_held_element_is_awaited_and_a_lost_one_is_reported() {
     for (mode, limit, verdict) in [("holds", "1m", "valid"), ("loses", "1s", "invalid")] {
         let dir = TestDir::new();
         let args = format!("-w queue --seed 1 --opt settle=0 --recovery-limit {limit}");
@@ -61,7 +61,7 @@ fn a_held_element_is_awaited_and_a_lost_one_is_reported() {
 }
 
 #[test]
-fn elements_of_the_wrong_type_are_a_mistake_of_a_client_program() {
+fn live_elements_of_the_wrong_type_are_a_mistake_of_a_client_program() {
     let dir = TestDir::new();
     let Some(ended) = run(&dir, Some("encodes"), "-w set --seed 1 --recovery-limit 1s") else { return };
     assert!(ended.with_code(2).stdout.contains("clients"));
@@ -70,7 +70,7 @@ fn elements_of_the_wrong_type_are_a_mistake_of_a_client_program() {
 }
 
 #[test]
-fn a_corrupted_value_that_a_built_in_client_reads_is_a_violation() {
+fn live_a_corrupted_value_that_a_built_in_client_reads_is_a_violation() {
     let dir = TestDir::new();
     if let Some(ended) = run(&dir, None, "-w set --recovery-limit 1s --seed 1") {
         assert!(ended.with_code(1).stdout.contains("corrupted"));

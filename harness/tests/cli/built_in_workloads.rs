@@ -56,7 +56,7 @@ fn assert_all_valid(system: &str) {
 }
 
 #[test]
-fn redis_is_valid_and_keeps_no_keys() {
+fn live_redis_is_valid_and_keeps_no_keys() {
     let Some(redis) = Redis::start(&[]) else { return };
     assert_all_valid(&format!("redis --endpoint {}", redis.address()));
     assert_eq!(redis.request("keys *"), "");
@@ -73,14 +73,14 @@ fn redis_cluster_is_valid_and_keeps_no_keys() {
 }
 
 #[test]
-fn etcd_is_valid_and_keeps_no_keys() {
+fn live_etcd_is_valid_and_keeps_no_keys() {
     let Some(etcd) = Etcd::start("etcd-3.4", &[]) else { return };
     assert_all_valid(&format!("etcd --endpoint {}", etcd.address()));
     assert_eq!(etcd.request("get --prefix --keys-only stormglass"), "");
 }
 
 #[test]
-fn the_set_up_precedes_the_load_and_is_not_coverage() {
+fn live_the_set_up_precedes_the_load_and_is_not_coverage() {
     if !installed() {
         return;
     }

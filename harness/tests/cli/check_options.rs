@@ -263,7 +263,7 @@ command = ["python3", "client.py"]
 "#;
 
 #[test]
-fn a_run_records_its_initial_state_for_later_checks() {
+fn live_a_run_records_its_initial_state_for_later_checks() {
     let dir = TestDir::new();
     dir.file("client.py", COUNTERS);
     dir.file("target.toml", TARGET);

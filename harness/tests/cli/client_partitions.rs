@@ -31,7 +31,7 @@ fn run_until(steps: &[Json], condition: impl Fn(&[Json]) -> bool) -> Option<Vec<
 }
 
 #[test]
-fn only_the_named_client_is_blocked() {
+fn live_only_the_named_client_is_blocked() {
     run_until(&[cut_off("client-1")], |history| {
         let blocked = successes(history, "installed", 1);
         assert!(!blocked.contains(&true), "client 1 was served");
@@ -40,14 +40,14 @@ fn only_the_named_client_is_blocked() {
 }
 
 #[test]
-fn a_client_is_served_after_healing() {
+fn live_a_client_is_served_after_healing() {
     let mut brief = cut_off("client-1");
     brief["for_ms"] = json!(100);
     run_until(&[brief], |history| successes(history, "healed", 1).contains(&true));
 }
 
 #[test]
-fn the_harness_sees_a_restart_while_all_clients_are_blocked() {
+fn live_the_harness_sees_a_restart_while_all_clients_are_blocked() {
     let kill = json!({"id": 1, "at_ms": 100, "for_ms": 100, "fault": {"class": "kill", "aim": "one", "nodes": ["n2"]}});
     run_until(&[cut_off("clients"), kill], |history| {
         let cut = history.iter().position(|event| is_installed(event, "partition"));
@@ -60,7 +60,7 @@ fn the_harness_sees_a_restart_while_all_clients_are_blocked() {
 }
 
 #[test]
-fn a_partition_of_servers_counts_the_frames_that_it_dropped() {
+fn live_a_partition_of_servers_counts_the_frames_that_it_dropped() {
     let links = json!({"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]});
     let step = lasting(json!({"class": "partition", "kind": "one", "grudge": links}));
     // A leader sends every write to n1 too, or else n1 was the leader and an election was held.

@@ -41,7 +41,7 @@ fn start(dir: &TestDir, program: &str, mode: &str, args: &str) -> Running {
 }
 
 #[test]
-fn the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
+fn live_the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
     if !installed() {
         return;
     }
@@ -70,7 +70,7 @@ fn the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
 }
 
 #[test]
-fn a_crash_kills_the_program_so_that_a_self_renewing_lock_expires() {
+fn live_a_crash_kills_the_program_so_that_a_self_renewing_lock_expires() {
     if !installed() {
         return;
     }
@@ -84,7 +84,7 @@ fn a_crash_kills_the_program_so_that_a_self_renewing_lock_expires() {
 }
 
 #[test]
-fn client_error_is_info_and_appears_in_terminal_and_report() {
+fn live_client_error_is_info_and_appears_in_terminal_and_report() {
     if !installed() {
         return;
     }
@@ -99,7 +99,7 @@ fn client_error_is_info_and_appears_in_terminal_and_report() {
 }
 
 #[test]
-fn run_and_check_apply_the_same_queue_guarantee() {
+fn live_run_and_check_apply_the_same_queue_guarantee() {
     if !installed() {
         return;
     }
@@ -115,7 +115,7 @@ fn run_and_check_apply_the_same_queue_guarantee() {
 }
 
 #[test]
-fn a_partition_finds_a_quorum_that_counts_only_reachable_servers() {
+fn live_a_partition_finds_a_quorum_that_counts_only_reachable_servers() {
     if !installed() {
         return;
     }

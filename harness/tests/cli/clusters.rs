@@ -75,7 +75,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 }
 
 #[test]
-fn nodes_and_steps_run_in_order_and_restarts_repeat_neither() {
+fn live_nodes_and_steps_run_in_order_and_restarts_repeat_neither() {
     let Some(dir) = test_dir() else { return };
     target(
         &dir,
@@ -96,7 +96,7 @@ fn nodes_and_steps_run_in_order_and_restarts_repeat_neither() {
 }
 
 #[test]
-fn failure_names_the_program_the_limit_and_the_remedy() {
+fn live_failure_names_the_program_the_limit_and_the_remedy() {
     let cases: [(&str, &str, &[&str]); 7] = [
         ("", "[cluster]\nsetup = { command = ['./absent'], within = 3600 }", &["cannot start `./absent`"]),
         ("", "ready = { command = ['./absent'], within = 3600 }", &["`ready` command: cannot start"]),
@@ -135,7 +135,7 @@ fn failure_names_the_program_the_limit_and_the_remedy() {
 }
 
 #[test]
-fn failing_step_shows_its_cause_while_it_is_repeated() {
+fn live_failing_step_shows_its_cause_while_it_is_repeated() {
     let Some(dir) = test_dir() else { return };
     target(&dir, "", "[cluster]\nsetup = { command = ['sh', '-c', 'echo typo >&2; exit 1'], within = 3600 }");
     start(&dir, 1, SHORT).await_stderr("typo");
@@ -182,7 +182,7 @@ fn copy_has_only_the_setup_and_follows_its_inputs() {
 }
 
 #[test]
-fn unusable_copy_is_replaced_without_a_verdict_on_it() {
+fn live_unusable_copy_is_replaced_without_a_verdict_on_it() {
     let Some(dir) = test_dir() else { return };
     // The server fails once for each directory `fail`, and stores its path in a binary file.
     let script = r#"if rmdir {{ here }}/fail; then exit 9; fi
@@ -199,7 +199,7 @@ fn unusable_copy_is_replaced_without_a_verdict_on_it() {
 }
 
 #[test]
-fn shutdown_for_the_copy_may_have_any_exit_code_but_must_end() {
+fn live_shutdown_for_the_copy_may_have_any_exit_code_but_must_end() {
     let Some(dir) = test_dir() else { return };
     let script = |action| format!("trap '{action}' TERM; redis-server --protected-mode no & sleep 99 & wait");
     target(&dir, &script("exit 1"), "[cluster]\nkeep = true");

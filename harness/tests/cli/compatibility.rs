@@ -236,7 +236,7 @@ fn a_shrunk_case_is_confirmed_only_without_its_bug() {
 }
 
 #[test]
-fn a_project_from_new_runs() {
+fn live_a_project_from_new_runs() {
     for samples in samples_with("new-project") {
         let copy = copy_of(&samples.join("new-project"));
         let cases = finish(command(&copy, "suite suite.toml --list")).with_code(0).stdout;
@@ -283,7 +283,7 @@ fn target_and_suite_files_load() {
 }
 
 #[test]
-fn client_program_for_protocol_1_works() {
+fn live_client_program_for_protocol_1_works() {
     let copy = copy_of(&FIRST.samples());
     let line = "run targets/program.toml -w register -c 1 -r 100 -t 2s -f none --op-timeout 20s --json";
     assert_eq!(finish(command(&copy, line)).with_code(0).json()["verdict"], "valid");

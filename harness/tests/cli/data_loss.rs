@@ -35,7 +35,7 @@ fn wipe_of_all_simulated_nodes_loses_what_a_kill_keeps() {
 }
 
 #[test]
-fn wiped_replica_recovers_and_a_wiped_single_server_has_lost_its_data() {
+fn live_wiped_replica_recovers_and_a_wiped_single_server_has_lost_its_data() {
     if !has_redis() {
         return;
     }

@@ -67,7 +67,7 @@ fn assert_client_passes(args: &str, version: &str) {
 }
 
 #[test]
-fn the_consul_client_passes() {
+fn live_the_consul_client_passes() {
     assert_client_passes("consul -n 1", "consul-1.7");
 }
 
@@ -78,12 +78,12 @@ fn the_mongodb_client_passes() {
 }
 
 #[test]
-fn the_mysql_client_passes() {
+fn live_the_mysql_client_passes() {
     assert_client_passes("mariadb -w register -w append -w bank", "");
 }
 
 #[test]
-fn the_nats_client_passes() {
+fn live_the_nats_client_passes() {
     assert_client_passes("nats -n 1", "");
 }
 
@@ -203,7 +203,7 @@ fn mysql_and_mariadb_leave_the_temporary_tables_of_other_servers() {
 }
 
 #[test]
-fn postgres_is_judged_by_its_own_claim_unless_a_promise_is_given() {
+fn live_postgres_is_judged_by_its_own_claim_unless_a_promise_is_given() {
     let dir = TestDir::new();
     if !targets::target::is_installed("/usr/lib/postgresql/*/bin/postgres") {
         return skip_missing("postgres");

@@ -74,19 +74,19 @@ fn run(dir: &TestDir, mode: &str, more_fields: &str) -> Option<Ended> {
 }
 
 #[test]
-fn a_deposed_primary_that_answers_reads_is_invalid() {
+fn live_a_deposed_primary_that_answers_reads_is_invalid() {
     let Some(ended) = run(&TestDir::new(), "lingers", "") else { return };
     assert_eq!(ended.with_code(1).json()["headline"]["anomaly"], "stale-read");
 }
 
 #[test]
-fn a_deposed_primary_that_refuses_stale_reads_is_valid() {
+fn live_a_deposed_primary_that_refuses_stale_reads_is_valid() {
     let Some(ended) = run(&TestDir::new(), "stops", "") else { return };
     ended.with_code(0);
 }
 
 #[test]
-fn writes_can_go_through_followers() {
+fn live_writes_can_go_through_followers() {
     let dir = TestDir::new();
     let Some(ended) = run(&dir, "forwards", "writes = 'any'") else { return };
     ended.with_code(0);

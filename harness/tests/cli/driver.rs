@@ -23,6 +23,7 @@ impl Driver {
     }
 
     pub fn of(mut command: Command) -> Self {
+        crate::live::require_label();
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         Driver { answers: BufReader::new(child.stdout.take().unwrap()), child }
     }

@@ -38,7 +38,7 @@ fn with_small_disk(mut command: Command, dir: &TestDir, size: &str) -> Command {
 }
 
 #[test]
-fn full_disk_is_a_harness_failure_that_names_the_path() {
+fn live_full_disk_is_a_harness_failure_that_names_the_path() {
     if !is_root() {
         println!("skipped: only root can make a small disk");
         return;
@@ -100,7 +100,7 @@ fn unusable_output_directory_is_a_harness_failure_that_names_the_path() {
 }
 
 #[test]
-fn an_ordinary_user_can_run() {
+fn live_an_ordinary_user_can_run() {
     let dir = TestDir::new();
     // The other user may not have access to the build directory.
     let program = dir.path().join("stormglass");
@@ -135,7 +135,7 @@ fn an_ordinary_user_can_run() {
 }
 
 #[test]
-fn closed_output_pipe_does_not_end_the_run() {
+fn live_closed_output_pipe_does_not_end_the_run() {
     let dir = TestDir::new();
     let mut command = dir.raft(&["--nodes", "1", "--faults", "none", "--time-limit", "1s"]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -152,7 +152,7 @@ fn closed_output_pipe_does_not_end_the_run() {
 }
 
 #[test]
-fn new_files_in_tmp_vanish_and_existing_ones_stay_usable() {
+fn live_new_files_in_tmp_vanish_and_existing_ones_stay_usable() {
     let Some(dir) = dir_with_redis() else { return };
     let file = tempfile::NamedTempFile::new_in("/tmp").unwrap();
     let socket = tempfile::Builder::new().make_in("/tmp", |path| UnixListener::bind(path)).unwrap();

@@ -46,7 +46,7 @@ fn power_failure() -> Json {
 }
 
 #[test]
-fn mapped_pages_survive_a_power_failure_only_if_they_were_synced() {
+fn live_mapped_pages_survive_a_power_failure_only_if_they_were_synced() {
     if lacks_fuse() {
         return;
     }
@@ -61,7 +61,7 @@ fn mapped_pages_survive_a_power_failure_only_if_they_were_synced() {
 }
 
 #[test]
-fn a_loss_that_an_unobserved_call_could_explain_is_unknown() {
+fn live_a_loss_that_an_unobserved_call_could_explain_is_unknown() {
     if lacks_fuse() {
         return;
     }
@@ -80,7 +80,7 @@ fn imitate_an_old_kernel() -> std::io::Result<()> {
 }
 
 #[test]
-fn fault_that_touches_nothing_is_skipped() {
+fn live_fault_that_touches_nothing_is_skipped() {
     let rollback = json!({"damage": {"kind": "restore", "files": "*.wal"}});
     for (design, fault, reason) in [
         ("elsewhere", json!({"class": "wipe"}), "a wipe would delete nothing"),
@@ -114,7 +114,7 @@ fn wipe_of_a_simulated_program_that_stores_nothing_is_skipped() {
 }
 
 #[test]
-fn command_explains_a_stop_but_no_panic() {
+fn live_command_explains_a_stop_but_no_panic() {
     for (design, begin, code) in [
         ("panic", "touch fail", 2),
         ("exception", "touch fail", 2),

@@ -49,7 +49,7 @@ const MISTAKES: [(&str, &str, &str); 6] = [
 ];
 
 #[test]
-fn each_mistake_loses_data_at_its_point() {
+fn live_each_mistake_loses_data_at_its_point() {
     for (mistake, fault, point) in MISTAKES.into_iter().filter(|_| !lacks_fuse()) {
         let dir = TestDir::new();
         // The first step moves some elements into the snapshot.
@@ -60,7 +60,7 @@ fn each_mistake_loses_data_at_its_point() {
 }
 
 #[test]
-fn the_correct_store_survives_all_those_points_and_the_evidence_shows_its_files() {
+fn live_the_correct_store_survives_all_those_points_and_the_evidence_shows_its_files() {
     if lacks_fuse() {
         return;
     }
@@ -97,7 +97,7 @@ fn at_first_start(fault: &str, point: &str) -> [Json; 1] {
 }
 
 #[test]
-fn a_crash_at_the_first_start_leaves_files_that_the_server_rejects() {
+fn live_a_crash_at_the_first_start_leaves_files_that_the_server_rejects() {
     if lacks_fuse() {
         return;
     }
@@ -111,7 +111,7 @@ fn a_crash_at_the_first_start_leaves_files_that_the_server_rejects() {
 }
 
 #[test]
-fn correct_stores_survive_crashes_at_their_first_start() {
+fn live_correct_stores_survive_crashes_at_their_first_start() {
     let cases = [("files", "kill", "after:create"), ("sqlite", "lose-unsynced", "before:fsync")];
     for (engine, fault, point) in cases.into_iter().filter(|_| !lacks_fuse()) {
         let dir = TestDir::new();
@@ -125,7 +125,7 @@ fn correct_stores_survive_crashes_at_their_first_start() {
 }
 
 #[test]
-fn a_point_that_the_first_start_lacks_is_skipped() {
+fn live_a_point_that_the_first_start_lacks_is_skipped() {
     if lacks_fuse() {
         return;
     }
@@ -135,7 +135,7 @@ fn a_point_that_the_first_start_lacks_is_skipped() {
 }
 
 #[test]
-fn the_folder_of_a_finding_has_no_data_of_a_run_with_a_secret() {
+fn live_the_folder_of_a_finding_has_no_data_of_a_run_with_a_secret() {
     if lacks_fuse() {
         return;
     }
@@ -156,7 +156,7 @@ fn the_folder_of_a_finding_has_no_data_of_a_run_with_a_secret() {
 }
 
 #[test]
-fn a_run_whose_point_never_comes_is_not_valid() {
+fn live_a_run_whose_point_never_comes_is_not_valid() {
     if lacks_fuse() {
         return;
     }
@@ -167,7 +167,7 @@ fn a_run_whose_point_never_comes_is_not_valid() {
 }
 
 #[test]
-fn temporary_files_have_one_point_for_each_call_and_another_run_reaches_it() {
+fn live_temporary_files_have_one_point_for_each_call_and_another_run_reaches_it() {
     if lacks_fuse() {
         return;
     }

@@ -68,7 +68,7 @@ fn run(args: &str) -> Option<(TestDir, Ended)> {
 }
 
 #[test]
-fn a_node_that_catches_up_has_lost_nothing() {
+fn live_a_node_that_catches_up_has_lost_nothing() {
     for args in [
         "-w set --opt promise=durable -c 2 -r 100",
         "-w mine.toml -c 1 -r 100",
@@ -90,7 +90,7 @@ fn a_node_that_catches_up_has_lost_nothing() {
 }
 
 #[test]
-fn a_node_that_stays_empty_is_named_even_without_a_client_of_its_own() {
+fn live_a_node_that_stays_empty_is_named_even_without_a_client_of_its_own() {
     for clients in [1, 2] {
         let args =
             format!("--opt mode=empty -w set --opt promise=durable -c {clients} -r 100 --recovery-limit 1s");
@@ -103,7 +103,7 @@ fn a_node_that_stays_empty_is_named_even_without_a_client_of_its_own() {
 }
 
 #[test]
-fn nodes_that_agree_on_a_loss_do_not_get_the_whole_recovery_limit() {
+fn live_nodes_that_agree_on_a_loss_do_not_get_the_whole_recovery_limit() {
     let Some((dir, ended)) = run("--opt mode=forgets -w monotonic -c 2 -r 100 --recovery-limit 2s") else {
         return;
     };
@@ -116,7 +116,7 @@ fn nodes_that_agree_on_a_loss_do_not_get_the_whole_recovery_limit() {
 }
 
 #[test]
-fn a_node_without_a_final_read_is_unknown() {
+fn live_a_node_without_a_final_read_is_unknown() {
     let Some((dir, ended)) = run("--opt mode=silent -w monotonic -c 2 -r 100 --recovery-limit 1s") else {
         return;
     };
@@ -135,7 +135,7 @@ fn simulated_replicas_need_no_settle_time() {
 }
 
 #[test]
-fn a_damaged_server_that_runs_is_not_said_to_be_down() {
+fn live_a_damaged_server_that_runs_is_not_said_to_be_down() {
     let Some(dir) = crate::verdicts::dir_with_redis() else { return };
     if std::fs::File::open("/dev/fuse").is_err() {
         println!("skipped: disk faults need /dev/fuse");

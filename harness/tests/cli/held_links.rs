@@ -66,7 +66,7 @@ fn correct_systems_tolerate_holds_and_seeds_repeat() {
 }
 
 #[test]
-fn a_real_hold_queues_frames_and_releases_them() {
+fn live_a_real_hold_queues_frames_and_releases_them() {
     let dir = TestDir::new();
     let steps = [step(0, 0, 300, &hold("hold", &["n2"]))];
     let history = dir.run_until("quorum-kv -n 3 -r 200", &steps, |history| history.iter().any(is_healed));
@@ -133,7 +133,7 @@ fn simulated_triggers_fire_when_a_server_reconnects_and_catches_up() {
 }
 
 #[test]
-fn real_triggers_see_connections_and_only_large_enough_transfers() {
+fn live_real_triggers_see_connections_and_only_large_enough_transfers() {
     let dir = TestDir::new();
     let waiting = |id, after: Json| {
         let mut step =

@@ -47,7 +47,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
-fn hostile_text_is_escaped() {
+fn live_hostile_text_is_escaped() {
     if std::process::Command::new("python3").arg("--version").output().is_err() {
         skip_missing("python3");
         return;

@@ -73,13 +73,13 @@ fn assert_no_accusation(mode: &str, read: &str, write: &str) {
 }
 
 #[test]
-fn a_cut_body_is_not_an_empty_register() {
+fn live_a_cut_body_is_not_an_empty_register() {
     assert_no_accusation("cuts", ", value = 'text | trim | int'", "");
     assert_no_accusation("cuts", "", "");
 }
 
 #[test]
-fn a_body_that_stays_empty_shows_the_loss_and_the_results_name_the_settings() {
+fn live_a_body_that_stays_empty_shows_the_loss_and_the_results_name_the_settings() {
     let dir = TestDir::new();
     let Some(ended) = run(&dir, "forgets", "", "") else { return };
     assert!(ended.with_code(1).stdout.contains("not default: mode=forgets\n"));
@@ -90,12 +90,12 @@ fn a_body_that_stays_empty_shows_the_loss_and_the_results_name_the_settings() {
 }
 
 #[test]
-fn an_accepted_write_may_never_happen() {
+fn live_an_accepted_write_may_never_happen() {
     assert_no_accusation("accepts", "", "");
 }
 
 #[test]
-fn an_error_text_is_a_client_mistake_unless_the_file_explains_it() {
+fn live_an_error_text_is_a_client_mistake_unless_the_file_explains_it() {
     for read in ["", ", value = 'text | int'"] {
         let dir = TestDir::new();
         let Some(ended) = run(&dir, "complains", read, "") else { return };
@@ -108,7 +108,7 @@ fn an_error_text_is_a_client_mistake_unless_the_file_explains_it() {
 }
 
 #[test]
-fn an_answer_that_does_not_fit_is_a_warning_unless_the_file_explains_it() {
+fn live_an_answer_that_does_not_fit_is_a_warning_unless_the_file_explains_it() {
     for (unknown, warns) in [("", true), (", unknown = '\"stored\" in text'", false)] {
         let dir = TestDir::new();
         let Some(ended) = run(&dir, "mixes", &format!(", value = 'json.value'{unknown}"), "") else { return };
@@ -121,7 +121,7 @@ fn an_answer_that_does_not_fit_is_a_warning_unless_the_file_explains_it() {
 }
 
 #[test]
-fn try_warns_about_a_body_without_a_marked_end() {
+fn live_try_warns_about_a_body_without_a_marked_end() {
     let dir = TestDir::new();
     let Some(target) = target(&dir, "", "") else { return };
     let mut command = stormglass(["try", &target, "--json"]);

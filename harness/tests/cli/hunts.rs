@@ -177,7 +177,7 @@ fn an_interrupted_hunt_keeps_its_findings() {
 }
 
 #[test]
-fn a_killed_hunt_leaves_no_server_and_resumes() {
+fn live_a_killed_hunt_leaves_no_server_and_resumes() {
     let dir = TestDir::new();
     let flags = "-n 1 -t 1h -r 50 -f none --jobs 1 --budget 2h";
     let hunt = format!("hunt raft-kv {flags} --out {}", dir.out().display());
@@ -244,7 +244,7 @@ fn a_server_that_cannot_restart_is_repeated_from_its_folder_alone() {
 }
 
 #[test]
-fn logged_panics_and_assertions_are_findings() {
+fn live_logged_panics_and_assertions_are_findings() {
     let dir = TestDir::new();
     let code = r#"
 print("panic: index 7 is gone\nWARN checksum 3 differs\npanic: on purpose", flush=True)
@@ -268,7 +268,7 @@ with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "w") as file:
 }
 
 #[test]
-fn a_logged_secret_is_in_no_file_and_pods_get_the_client_helper() {
+fn live_a_logged_secret_is_in_no_file_and_pods_get_the_client_helper() {
     let dir = TestDir::new();
     let project =
         project(&dir, "import json; print('panic: bad key', json.dumps(os.environ['KEY']), flush=True)", "");
@@ -304,7 +304,7 @@ fn only_an_unusual_exit_after_sigterm_is_a_crash() {
 }
 
 #[test]
-fn the_client_of_a_dead_node_pauses_between_attempts() {
+fn live_the_client_of_a_dead_node_pauses_between_attempts() {
     let dir = TestDir::new();
     let project = project(&dir, "", "");
     let kill = lasting(json!({"class": "kill", "aim": "one", "nodes": ["n1"]}));

@@ -65,7 +65,7 @@ fn assert_reported(mistakes: &[(&str, &str, &str)]) {
 }
 
 #[test]
-fn a_link_named_maelstrom_leaves_the_files_that_scripts_read() {
+fn live_a_link_named_maelstrom_leaves_the_files_that_scripts_read() {
     let Some(dir) = test_dir() else { return };
     symlink(env!("CARGO_BIN_EXE_stormglass"), dir.path().join("maelstrom")).unwrap();
     let mut command = Command::new(dir.path().join("maelstrom"));
@@ -83,7 +83,7 @@ fn a_link_named_maelstrom_leaves_the_files_that_scripts_read() {
 }
 
 #[test]
-fn nodes_with_separate_state_are_invalid() {
+fn live_nodes_with_separate_state_are_invalid() {
     let Some(dir) = test_dir() else { return };
     // The run ends at its first proof.
     let flags = "-w lin-kv --node-count 2 --concurrency 2n --rate 200 --time-limit 50";
@@ -106,7 +106,7 @@ fn a_broadcast_without_gossip_is_lost() {
 }
 
 #[test]
-fn a_broadcast_survives_a_shuffle_of_its_messages() {
+fn live_a_broadcast_survives_a_shuffle_of_its_messages() {
     let Some(dir) = test_dir() else { return };
     let flags = "-w broadcast --node-count 3 --rate 50 --time-limit 2 --faults shuffle=100ms --opt settle=0";
     assert!(test(&dir, flags, &[NODE]).with_code(0).stdout.ends_with("Everything looks good!\n"));
@@ -117,7 +117,7 @@ fn a_broadcast_survives_a_shuffle_of_its_messages() {
 }
 
 #[test]
-fn a_mistake_ends_the_run_with_its_line_and_remedy() {
+fn live_a_mistake_ends_the_run_with_its_line_and_remedy() {
     assert_reported(&[
         ("log", "n0 wrote a line that is not a JSON object", "`got a request`"),
         ("field", "n0 sent a reply with a wrong field", "Give `echo_ok` the field `echo`"),

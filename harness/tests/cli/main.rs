@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`program`] | helpers that start the binary and detect leaks |
 //! | [`fixtures`] | Redis and etcd servers that tests start themselves |
+//! | [`live`] | the label of the tests that start real nodes or servers |
 //! | `arguments` | errors for invalid arguments |
 //! | `check`, `check_limits` | checking history files |
 //! | `check_options` | options of `check`, initial states, and what `check` stores |
@@ -90,6 +91,7 @@ mod judgement;
 mod known_bugs;
 mod kubernetes;
 mod listings;
+mod live;
 mod maelstrom;
 mod manual_tables;
 mod nodes;

@@ -29,7 +29,7 @@ fn run_idle(dir: &TestDir, fields: &str, args: &str) -> Ended {
 }
 
 #[test]
-fn faults_reach_the_named_process_or_all() {
+fn live_faults_reach_the_named_process_or_all() {
     if has_servers() {
         assert_faults_reach_processes(
             stormglass(["run", "proxied.toml", "--nodes", "1"]),
@@ -39,7 +39,7 @@ fn faults_reach_the_named_process_or_all() {
 }
 
 #[test]
-fn documented_command_aims_at_both_processes() {
+fn live_documented_command_aims_at_both_processes() {
     if !has_servers() {
         return;
     }
@@ -73,7 +73,7 @@ fn mistakes_are_refused_before_the_run() {
 }
 
 #[test]
-fn node_has_its_own_name_user_and_environment() {
+fn live_node_has_its_own_name_user_and_environment() {
     let (dir, hosts) = (TestDir::new(), fs::read("/etc/hosts").unwrap());
     let fields = "non_root = true\ninherit_env = false\nenv.OWN = 'own'\n[nodes.n2]\n\
                   init = 'echo $(uname -n; id -u; getent hosts n1) $OWN $HOME$CARGO_PKG_NAME.; exit 3'";
@@ -85,7 +85,7 @@ fn node_has_its_own_name_user_and_environment() {
 }
 
 #[test]
-fn names_resolve_to_client_addresses_in_probes() {
+fn live_names_resolve_to_client_addresses_in_probes() {
     let dir = TestDir::new();
     let fields = "ready.command = ['sh', '-c', 'getent hosts {{ node.name }} | grep {{ node.client_ip }}']\n\
                   process.next.command = 'false'";

@@ -17,7 +17,7 @@ address = "{{ node.client_ip }}:6379"
 "#;
 
 #[test]
-fn a_fault_waits_for_a_server_that_starts_slowly() {
+fn live_a_fault_waits_for_a_server_that_starts_slowly() {
     let dir = TestDir::new();
     let target = dir.file("slow.toml", SLOW_START);
     let mut command = stormglass(["run", &target, "-t", "2s", "-r", "300", "--faults", "kill@one,kill@all"]);
@@ -41,7 +41,7 @@ fn a_fault_waits_for_a_server_that_starts_slowly() {
 }
 
 #[test]
-fn a_server_that_exits_after_its_fault_has_ended_is_restarted() {
+fn live_a_server_that_exits_after_its_fault_has_ended_is_restarted() {
     let dir = TestDir::new();
     // Redis exits at the first failed write, but its shell exits only after the fault is healed.
     let slow_exit =
@@ -87,7 +87,7 @@ fn an_isolation_that_waits_for_its_effect_ends_after_the_failover() {
 }
 
 #[test]
-fn the_default_interval_fits_a_short_time_limit() {
+fn live_the_default_interval_fits_a_short_time_limit() {
     let dir = TestDir::new();
     finish(dir.raft(&["--nodes", "3", "-t", "2s", "--seed", "1"])).with_code(0);
     let plan = dir.json("plan.json");
@@ -98,7 +98,7 @@ fn the_default_interval_fits_a_short_time_limit() {
 }
 
 #[test]
-fn cluster_recovers_from_membership_changes_and_kills() {
+fn live_cluster_recovers_from_membership_changes_and_kills() {
     let dir = TestDir::new();
     let faults = ["--faults", "membership,kill@all", "--fault-interval", "500ms"];
     finish(dir.raft(&[&faults[..], &["--nodes", "3", "-t", "3s", "--seed", "3"]].concat()))
@@ -123,7 +123,7 @@ fn redlock_partitioned(dir: &TestDir, kind: &str) -> Json {
 }
 
 #[test]
-fn partition_that_cuts_no_traffic_does_not_count_as_coverage() {
+fn live_partition_that_cuts_no_traffic_does_not_count_as_coverage() {
     let results = redlock_partitioned(&TestDir::new(), "custom");
     assert_eq!(results["verdict"], "unknown");
     let reason = results["coverage"]["reason"].as_str().unwrap();
@@ -131,7 +131,7 @@ fn partition_that_cuts_no_traffic_does_not_count_as_coverage() {
 }
 
 #[test]
-fn a_partition_of_independent_servers_separates_their_clients() {
+fn live_a_partition_of_independent_servers_separates_their_clients() {
     let dir = TestDir::new();
     assert_eq!(redlock_partitioned(&dir, "one")["coverage"]["faults"][0]["installed"], 1);
     let history = dir.history();

@@ -13,6 +13,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value as Json;
 
+use crate::live;
+
 /// A timeout that only a hung test reaches.
 pub const LIMIT: Duration = Duration::from_secs(60);
 /// The time within which a run's processes and mounts must disappear. It allows an orderly end on a busy machine, and
@@ -68,6 +70,7 @@ pub struct Running {
     child: Child,
     stdout: Captured,
     stderr: Captured,
+    _label: live::Watch,
 }
 
 /// The output of a process, read by a thread.
@@ -109,11 +112,12 @@ impl Captured {
 
 impl Running {
     pub fn start(mut command: Command) -> Self {
+        let label = live::Watch::of(&command);
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
         let stdout = Captured::of(child.stdout.take().unwrap());
         let stderr = Captured::of(child.stderr.take().unwrap());
-        Running { child, stdout, stderr }
+        Running { child, stdout, stderr, _label: label }
     }
 
     /// Returns the PID of the spawned process, which is the sandbox's stub.

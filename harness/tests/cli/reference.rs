@@ -64,7 +64,7 @@ fn real_processes_behind_a_client_program_get_the_same_verdicts() {
 
 /// Only a client program can send the deletes of a workload file.
 #[test]
-fn repeated_values_and_deletes_keep_read_your_writes() {
+fn live_repeated_values_and_deletes_keep_read_your_writes() {
     let dir = TestDir::new();
     let file = dir.file(
         "deletes.toml",

@@ -63,7 +63,7 @@ fn junit_of_check_agrees_with_the_exit_code() {
 }
 
 #[test]
-fn junit_of_run_agrees_with_the_exit_code_and_has_no_secret() {
+fn live_junit_of_run_agrees_with_the_exit_code_and_has_no_secret() {
     let dir = TestDir::new();
     let report = dir.path().join("j.xml");
     let run = |dir: &TestDir, args: &str| dir.run(&format!("{RUN} {args} --junit {}", report.display()));
@@ -83,7 +83,7 @@ fn junit_of_run_agrees_with_the_exit_code_and_has_no_secret() {
 }
 
 #[test]
-fn two_nights_have_a_trend_and_each_run_is_listed_once() {
+fn live_two_nights_have_a_trend_and_each_run_is_listed_once() {
     let dir = TestDir::new();
     let run = |args: &str, code| finish(command(&dir, args)).with_code(code).stdout;
     let junit = |folder: &str| dir.path().join(folder).join("junit.xml");

@@ -60,7 +60,7 @@ fn write_suite(dir: &TestDir) -> String {
 }
 
 #[test]
-fn resumed_suite_keeps_finished_runs_and_classifies_each_failure() {
+fn live_resumed_suite_keeps_finished_runs_and_classifies_each_failure() {
     let dir = TestDir::new();
     let file = write_suite(&dir);
     let stored = dir.out().join("suite-mixed");

@@ -14,7 +14,7 @@ const FAULT_ARGS: [&str; 8] =
     ["--nodes", "3", "--time-limit", "5s", "--fault-interval", "1s", "--seed", "30"];
 
 #[test]
-fn register_run_under_faults_is_valid_and_stored() {
+fn live_register_run_under_faults_is_valid_and_stored() {
     let dir = TestDir::new();
     let ended = finish(dir.raft(&[&FAULT_ARGS[..], &["--json"]].concat())).with_code(0);
     dir.assert_nothing_is_left();
@@ -74,7 +74,7 @@ fn assert_recheck_agrees(dir: &TestDir) {
 }
 
 #[test]
-fn local_backend_passes_the_shared_scenario() {
+fn live_local_backend_passes_the_shared_scenario() {
     let dir = TestDir::new();
     assert_valid_under_faults(stormglass(["run", "raft-kv", "--nodes", "3"]), &dir.out());
     dir.assert_nothing_is_left();
@@ -93,7 +93,7 @@ fn set_run_under_faults_is_valid() {
 }
 
 #[test]
-fn single_node_runs_are_valid() {
+fn live_single_node_runs_are_valid() {
     let dir = TestDir::new();
     let no_faults =
         ["--nodes", "1", "--faults", "none", "--time-limit", "1s", "--min-operations=50", "--quiet"];
@@ -117,7 +117,7 @@ fn single_node_runs_are_valid() {
 }
 
 #[test]
-fn built_in_servers_crash_at_each_failpoint() {
+fn live_built_in_servers_crash_at_each_failpoint() {
     let points = ["before-fsync", "after-fsync", "before-reply"];
     // Every quorum-kv node answers clients, but in primary-backup only the primary does.
     let any_node = json!({"class": "failpoint", "aim": "one", "nodes": ["n1"]});
@@ -151,7 +151,7 @@ fn built_in_servers_crash_at_each_failpoint() {
 }
 
 #[test]
-fn a_cluster_grows_and_shrinks_under_load() {
+fn live_a_cluster_grows_and_shrinks_under_load() {
     let dir = TestDir::new();
     let step = json!({"id": 0, "at_ms": 500, "for_ms": 1000,
         "fault": {"class": "membership", "aim": "one", "nodes": ["n4"], "change": "add"}});
@@ -171,7 +171,7 @@ fn a_cluster_grows_and_shrinks_under_load() {
 }
 
 #[test]
-fn the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
+fn live_the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
     let dir = TestDir::new();
     let schedule_for = |seed: &str| -> Json {
         let dir = TestDir::new();
@@ -201,7 +201,7 @@ fn the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
 }
 
 #[test]
-fn a_run_whose_fault_never_took_effect_is_unknown() {
+fn live_a_run_whose_fault_never_took_effect_is_unknown() {
     let dir = TestDir::new();
     // The server is down for the whole time in which it should be paused.
     let steps = [

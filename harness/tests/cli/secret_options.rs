@@ -56,7 +56,7 @@ fn assert_no_file_has_it(project: &Path) {
 }
 
 #[test]
-fn a_server_gets_the_secret_no_file_keeps_it_and_the_run_can_be_repeated() {
+fn live_a_server_gets_the_secret_no_file_keeps_it_and_the_run_can_be_repeated() {
     let dir = TestDir::new();
     let project = project(&dir, "");
     for reference in ["env:WORD", "file:private/word"] {
@@ -74,7 +74,7 @@ fn a_server_gets_the_secret_no_file_keeps_it_and_the_run_can_be_repeated() {
 }
 
 #[test]
-fn a_path_in_a_file_starts_at_that_file() {
+fn live_a_path_in_a_file_starts_at_that_file() {
     let dir = TestDir::new();
     let project = project(&dir, "file:private/word");
     let _ = execute(dir.path(), &format!("run store/target.toml {SHORT}")).without_violation();
@@ -84,7 +84,7 @@ fn a_path_in_a_file_starts_at_that_file() {
 }
 
 #[test]
-fn a_missing_secret_is_bad_input_and_a_secret_is_never_a_reference() {
+fn live_a_missing_secret_is_bad_input_and_a_secret_is_never_a_reference() {
     let dir = TestDir::new();
     let project = project(&dir, "env:UNSET_WORD");
     for (flags, error) in [
@@ -100,7 +100,7 @@ fn a_missing_secret_is_bad_input_and_a_secret_is_never_a_reference() {
 }
 
 #[test]
-fn a_role_gets_the_secret_from_its_target_file_or_from_the_service() {
+fn live_a_role_gets_the_secret_from_its_target_file_or_from_the_service() {
     let dir = TestDir::new();
     let project = project(&dir, "file:private/word");
     for options in ["", "options.key = 'env:WORD'"] {
@@ -115,7 +115,7 @@ fn a_role_gets_the_secret_from_its_target_file_or_from_the_service() {
 }
 
 #[test]
-fn a_finding_is_confirmed_in_its_folder_without_a_copy_of_the_secret() {
+fn live_a_finding_is_confirmed_in_its_folder_without_a_copy_of_the_secret() {
     let dir = TestDir::new();
     let project = project(&dir, "");
     let flags = "--opt key=file:private/word --opt panics=true --runs 1 --no-shrink --budget 1h --json";

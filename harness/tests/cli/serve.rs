@@ -53,7 +53,7 @@ impl Server {
 }
 
 #[test]
-fn serves_only_run_files_and_only_to_localhost() {
+fn live_serves_only_run_files_and_only_to_localhost() {
     let dir = TestDir::new();
     let _ = finish(dir.raft(&[
         "--nodes",
@@ -168,7 +168,7 @@ fn only_permitted_requests_ask_a_run_to_stop() {
 }
 
 #[test]
-fn a_stopped_run_fails_its_suite_and_is_not_retried() {
+fn live_a_stopped_run_fails_its_suite_and_is_not_retried() {
     let dir = TestDir::new();
     fs::create_dir_all(dir.out()).unwrap();
     let case = "[[case]]\nname = 'long'\nrun = 'raft-kv --nodes 1 --faults none --rate 20 --time-limit 10m'";

@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::program::{Running, TestDir, is_ok, schedule, send};
 
 #[test]
-fn crash_during_deployment_is_a_failure_to_start() {
+fn live_crash_during_deployment_is_a_failure_to_start() {
     let dir = TestDir::new();
     // The long election timeout keeps the run in the deploy phase.
     let mut running = Running::start(dir.raft(&["--nodes", "3", "--opt", "election-timeout=15s", "--json"]));
@@ -28,7 +28,7 @@ fn crash_during_deployment_is_a_failure_to_start() {
 }
 
 #[test]
-fn crash_during_the_load_is_unknown_and_the_server_is_restarted() {
+fn live_crash_during_the_load_is_unknown_and_the_server_is_restarted() {
     let dir = TestDir::new();
     // The load lasts until this fault has been seen, which the test allows only after the crash.
     let opened = dir.path().join("opened").display().to_string();

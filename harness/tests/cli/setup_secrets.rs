@@ -55,7 +55,7 @@ fn assert_no_token(dir: &TestDir, ended: &Ended) {
 }
 
 #[test]
-fn secret_reaches_steps_clients_and_restarted_servers_but_no_file() {
+fn live_secret_reaches_steps_clients_and_restarted_servers_but_no_file() {
     let Some(dir) = test_dir() else { return };
     let kill = json!({"id": 0, "at_ms": 100, "for_ms": 10, "fault": {"class": "kill", "aim": "one", "nodes": ["n1"]}});
     dir.file("kill.json", &schedule(&[kill]));
@@ -69,7 +69,7 @@ fn secret_reaches_steps_clients_and_restarted_servers_but_no_file() {
 }
 
 #[test]
-fn secret_from_before_a_start_is_masked_in_a_failure() {
+fn live_secret_from_before_a_start_is_masked_in_a_failure() {
     for (before, starts) in [("all", "n1 21\nn2 21\n"), ("others", "n1 0\nn2 21\n")] {
         let Some(dir) = test_dir() else { return };
         // The last server exits, so the error quotes its log.
@@ -86,7 +86,7 @@ fn secret_from_before_a_start_is_masked_in_a_failure() {
 }
 
 #[test]
-fn unusable_secret_ends_the_run_without_quoting_the_output() {
+fn live_unusable_secret_ends_the_run_without_quoting_the_output() {
     for (expression, error) in [("json.typo", "gives no string"), ("json.token[:6]", "gives 6 bytes")] {
         let Some(dir) = test_dir() else { return };
         let cluster = format!("setup = {{ {PRINT_TOKEN}, before = 'all', secrets.token = '{expression}' }}");
@@ -97,7 +97,7 @@ fn unusable_secret_ends_the_run_without_quoting_the_output() {
 }
 
 #[test]
-fn token_that_the_expression_misses_is_masked_in_the_server_log() {
+fn live_token_that_the_expression_misses_is_masked_in_the_server_log() {
     let Some(dir) = test_dir() else { return };
     let script = r#"redis-cli -h {{ node.client_ip }} eval "redis.log(3, ARGV[1])" 0 key-$0; echo key-$0"#;
     let command = format!("command = ['sh', '-c', '{script}', '4711abcdefgh']");

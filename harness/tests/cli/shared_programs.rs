@@ -144,7 +144,7 @@ fn starts(dir: &TestDir) -> usize {
 }
 
 #[test]
-fn a_register_without_cas_is_valid_and_a_missing_operation_is_an_error() {
+fn live_a_register_without_cas_is_valid_and_a_missing_operation_is_an_error() {
     if !installed() {
         return;
     }
@@ -165,7 +165,7 @@ fn a_register_without_cas_is_valid_and_a_missing_operation_is_an_error() {
 }
 
 #[test]
-fn faults_on_clients_give_each_client_its_own_process() {
+fn live_faults_on_clients_give_each_client_its_own_process() {
     if !installed() {
         return;
     }

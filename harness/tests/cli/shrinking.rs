@@ -60,7 +60,7 @@ fn shrinking_reaches_one_fault_and_keeps_the_case_when_interrupted() {
 }
 
 #[test]
-fn a_real_failure_is_shrunk_to_the_fault_that_causes_it() {
+fn live_a_real_failure_is_shrunk_to_the_fault_that_causes_it() {
     if !targets::target::is_installed("redis-server") {
         return skip_missing("redis-server");
     }
@@ -210,7 +210,7 @@ fn shrink_needs_a_violation_and_confirm_needs_a_rate() {
 }
 
 #[test]
-fn a_real_run_ends_at_the_proof_with_the_status_of_its_nodes() {
+fn live_a_real_run_ends_at_the_proof_with_the_status_of_its_nodes() {
     let dir = TestDir::new();
     // The fault is not due before the proof.
     let steps = dir.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 500_000, "for_ms": 10, "fault": {"class": "kill", "aim": "one", "nodes": ["n1"]}})]));
@@ -233,7 +233,7 @@ fn a_real_run_ends_at_the_proof_with_the_status_of_its_nodes() {
 }
 
 #[test]
-fn a_case_that_was_not_tried_has_no_count_and_its_command_can_be_pasted() {
+fn live_a_case_that_was_not_tried_has_no_count_and_its_command_can_be_pasted() {
     let dir = TestDir::new();
     let _ = finish(dir.run(&format!("{REPLIES_EARLY} -t 10m"))).with_code(1);
     let said = execute(&dir, &format!("shrink runs/latest {NO_CUTS}")).with_code(2).stderr;
@@ -258,7 +258,7 @@ fn a_case_that_was_not_tried_has_no_count_and_its_command_can_be_pasted() {
 }
 
 #[test]
-fn keep_going_runs_to_the_end_despite_a_proof() {
+fn live_keep_going_runs_to_the_end_despite_a_proof() {
     let dir = TestDir::new();
     // Every read returns a value that was never written.
     let client = r#"

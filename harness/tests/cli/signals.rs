@@ -51,7 +51,7 @@ fn assert_partial_run_can_be_checked(dir: &TestDir) {
 }
 
 #[test]
-fn killing_the_stub_leaks_nothing_and_keeps_the_history() {
+fn live_killing_the_stub_leaks_nothing_and_keeps_the_history() {
     let dir = TestDir::new();
     let running = in_mid_run(&dir);
     running.signal(Signal::SIGKILL);
@@ -62,7 +62,7 @@ fn killing_the_stub_leaks_nothing_and_keeps_the_history() {
 }
 
 #[test]
-fn killing_a_suite_stops_its_runs() {
+fn live_killing_a_suite_stops_its_runs() {
     let dir = TestDir::new();
     let case =
         "title = \"t\"\n[[case]]\nname = \"long\"\nrun = \"raft-kv --time-limit 10m\"\nexpect = \"valid\"\n";
@@ -76,7 +76,7 @@ fn killing_a_suite_stops_its_runs() {
 }
 
 #[test]
-fn killing_the_controller_leaks_nothing_and_keeps_the_history() {
+fn live_killing_the_controller_leaks_nothing_and_keeps_the_history() {
     let dir = TestDir::new();
     let running = in_mid_run(&dir);
     send(running.controller(), Signal::SIGKILL);
@@ -87,7 +87,7 @@ fn killing_the_controller_leaks_nothing_and_keeps_the_history() {
 }
 
 #[test]
-fn interrupt_heals_tears_down_and_checks() {
+fn live_interrupt_heals_tears_down_and_checks() {
     for signal in [Signal::SIGINT, Signal::SIGTERM] {
         let dir = TestDir::new();
         let running = in_mid_run(&dir);
@@ -112,7 +112,7 @@ fn interrupt_heals_tears_down_and_checks() {
 }
 
 #[test]
-fn second_interrupt_exits_immediately() {
+fn live_second_interrupt_exits_immediately() {
     let dir = TestDir::new();
     // Operations on paused servers delay the first interrupt until they time out.
     let all = json!({"class": "pause", "aim": "all", "nodes": ["n1", "n2", "n3"]});
@@ -147,7 +147,7 @@ fn second_interrupt_exits_immediately() {
 }
 
 #[test]
-fn an_interrupt_while_deploying_ends_the_run() {
+fn live_an_interrupt_while_deploying_ends_the_run() {
     let dir = TestDir::new();
     // No leader is elected for an hour.
     let mut running = Running::start(dir.raft(&["--nodes", "3", "--opt", "election-timeout=3600s"]));

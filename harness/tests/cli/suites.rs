@@ -38,7 +38,7 @@ address = "{{ node.client_ip }}:1"
 "#;
 
 #[test]
-fn suite_reports_expected_unexpected_and_skipped_cases() {
+fn live_suite_reports_expected_unexpected_and_skipped_cases() {
     let dir = TestDir::new();
     let target = dir.file("missing.toml", MISSING);
     let file = dir.file("three.toml", &CASES.replace("MISSING", &target));
@@ -94,7 +94,7 @@ fn invalid_suite_is_rejected_with_its_line() {
 }
 
 #[test]
-fn shards_write_job_summaries_and_can_be_merged() {
+fn live_shards_write_job_summaries_and_can_be_merged() {
     let dir = TestDir::new();
     let case = |name: &str, seed: u64| {
         format!(

@@ -56,7 +56,7 @@ fn assert_fits(text: &str, columns: u16) {
 }
 
 #[test]
-fn progress_and_summary_fit_the_window() {
+fn live_progress_and_summary_fit_the_window() {
     for columns in [40, 80, 200] {
         let dir = TestDir::new();
         let fault = json!({"class": "kill", "aim": "minority", "nodes": ["n1"]});
@@ -76,7 +76,7 @@ fn progress_and_summary_fit_the_window() {
 }
 
 #[test]
-fn the_summary_of_a_valid_run_fits_one_screen() {
+fn live_the_summary_of_a_valid_run_fits_one_screen() {
     for run in ["raft-kv -r 100 -t 20s", "cache -r 50 -f all"] {
         let dir = TestDir::new();
         let mut command = dir.run(&format!("{run} --backend simulated --seed 1"));
@@ -88,7 +88,7 @@ fn the_summary_of_a_valid_run_fits_one_screen() {
 }
 
 #[test]
-fn a_fault_is_shown_while_it_starts() {
+fn live_a_fault_is_shown_while_it_starts() {
     let dir = TestDir::new();
     let faults = dir.file("f.toml", "[fault.slow]\nbegin = 'sleep 600'\nend = 'true'\nseen = 'false'\n");
     let args = ["-n", "1", "--faults", "command:slow", "--fault-interval", "300ms", "--fault-file", &faults];
@@ -99,7 +99,7 @@ fn a_fault_is_shown_while_it_starts() {
 }
 
 #[test]
-fn a_server_that_does_not_start_is_not_blamed_on_the_harness() {
+fn live_a_server_that_does_not_start_is_not_blamed_on_the_harness() {
     let dir = TestDir::new();
     let target = redis_file(&dir, "echo unknown setting; exit 1", "");
     let suite =
@@ -124,7 +124,7 @@ fn a_server_that_does_not_start_is_not_blamed_on_the_harness() {
 }
 
 #[test]
-fn a_server_that_stays_down_did_not_recover() {
+fn live_a_server_that_stays_down_did_not_recover() {
     let Some(dir) = dir_with_redis() else { return };
     let target = redis_file(&dir, "if [ -e used ]; then echo stale lock; exit 1; fi; touch used", "");
     let fault = json!({"class": "kill", "aim": "one", "nodes": ["n1"]});
@@ -150,7 +150,7 @@ for request in map(json.loads, sys.stdin):
 "#;
 
 #[test]
-fn a_violation_has_its_context_and_frequency_in_every_output() {
+fn live_a_violation_has_its_context_and_frequency_in_every_output() {
     let dir = TestDir::new();
     dir.file("client.py", CLIENT);
     let case = "raft-kv -n 1 -c 1 -w set -t 1s --rate 200 --min-operations 50 --faults none --client 'python3 client.py'";

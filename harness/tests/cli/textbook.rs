@@ -132,7 +132,7 @@ fn pbft_is_valid_with_a_lying_primary_or_backup() {
 }
 
 #[test]
-fn the_report_of_real_nodes_knows_the_liar() {
+fn live_the_report_of_real_nodes_knows_the_liar() {
     let dir = TestDir::new();
     let mut command = stormglass("run pbft --opt liar=n3 -f none -t 500ms --min-operations 30".split(' '));
     command.current_dir(dir.path());

@@ -57,7 +57,7 @@ load = [{ f = "read", value = ["k", "$null"] }, { f = "write", value = ["k", "$u
 "#;
 
 #[test]
-fn each_mistake_is_named_and_no_correct_client_is_accused() {
+fn live_each_mistake_is_named_and_no_correct_client_is_accused() {
     if !installed() {
         return;
     }

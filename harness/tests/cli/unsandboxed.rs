@@ -54,7 +54,7 @@ fn own_redis(dir: &TestDir, port: u16, script: &str, args: &str) -> String {
 }
 
 #[test]
-fn a_correct_cluster_is_valid_and_a_seeded_bug_is_found() {
+fn live_a_correct_cluster_is_valid_and_a_seeded_bug_is_found() {
     let dir = TestDir::new();
     let run = dir.run("raft-kv -n 3 -r 100 -t 6s -f partition:one,kill@one --seed 1");
     let stderr = finish(confined(run)).with_code(0).stderr;
@@ -106,7 +106,7 @@ fn a_listener_on_all_addresses_gets_no_request() {
 }
 
 #[test]
-fn redis_has_a_password_that_no_file_keeps_and_takes_settings() {
+fn live_redis_has_a_password_that_no_file_keeps_and_takes_settings() {
     if !has_redis() {
         return;
     }
@@ -124,7 +124,7 @@ fn redis_has_a_password_that_no_file_keeps_and_takes_settings() {
 }
 
 #[test]
-fn traffic_around_the_relays_voids_a_partition() {
+fn live_traffic_around_the_relays_voids_a_partition() {
     if !has_redis() {
         return;
     }
@@ -155,7 +155,7 @@ fn traffic_around_the_relays_voids_a_partition() {
 }
 
 #[test]
-fn a_paused_daemon_does_not_outlive_sigkill() {
+fn live_a_paused_daemon_does_not_outlive_sigkill() {
     if !has_redis() {
         return;
     }
@@ -194,7 +194,7 @@ fn begin_hunt(dir: &TestDir, args: &str) -> (Json, String) {
 }
 
 #[test]
-fn a_hunt_leaves_out_the_defaults_that_need_a_sandbox() {
+fn live_a_hunt_leaves_out_the_defaults_that_need_a_sandbox() {
     let (hunt, summary) = begin_hunt(&TestDir::new(), "raft-kv");
     assert_eq!(hunt["unavailable"], json!({}));
     let left_out = hunt["left_out"]["left out without a sandbox"].as_array().unwrap();
@@ -203,7 +203,7 @@ fn a_hunt_leaves_out_the_defaults_that_need_a_sandbox() {
 }
 
 #[test]
-fn a_hunt_cannot_pass_without_a_fault_that_the_user_has_named() {
+fn live_a_hunt_cannot_pass_without_a_fault_that_the_user_has_named() {
     if !has_redis() {
         return;
     }

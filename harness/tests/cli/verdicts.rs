@@ -36,7 +36,7 @@ fn assert_reason(dir: &TestDir, part: &str) {
 }
 
 #[test]
-fn server_that_rejects_every_write_is_unknown_with_its_error() {
+fn live_server_that_rejects_every_write_is_unknown_with_its_error() {
     let Some(dir) = dir_with_redis() else { return };
     let ended = run(&dir, "redis", "-n 1 -w append -t 1s --faults none --opt min-replicas=1").with_code(2);
     assert!(ended.stdout.contains("NOREPLICAS"), "{}", ended.stdout);
@@ -44,7 +44,7 @@ fn server_that_rejects_every_write_is_unknown_with_its_error() {
 }
 
 #[test]
-fn successes_after_the_last_healing_do_not_count() {
+fn live_successes_after_the_last_healing_do_not_count() {
     let Some(dir) = dir_with_redis() else { return };
     let refuse_until_healed = r#"
         (for _ in $(seq 600); do grep -q '"phase":"heal"' ../../history.jsonl && break; sleep 0.1; done
@@ -68,7 +68,7 @@ for number, request in enumerate(map(json.loads, sys.stdin)):
 "#;
 
 #[test]
-fn final_reads_from_a_deposed_primary_prove_nothing() {
+fn live_final_reads_from_a_deposed_primary_prove_nothing() {
     let Some(dir) = dir_with_redis() else { return };
     let fault = json!({"class": "partition", "kind": "custom", "grudge": {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}});
     dir.file("cut.json", &schedule(&[json!({"id": 0, "at_ms": 0, "for_ms": 600_000, "fault": fault})]));
@@ -90,7 +90,7 @@ fn final_reads_from_a_deposed_primary_prove_nothing() {
 }
 
 #[test]
-fn persistent_second_primary_makes_the_run_unknown() {
+fn live_persistent_second_primary_makes_the_run_unknown() {
     let Some(dir) = dir_with_redis() else { return };
     let text = r#"
         node = { command = 'redis-server', args = ['--protected-mode', 'no'] }
@@ -103,7 +103,7 @@ fn persistent_second_primary_makes_the_run_unknown() {
 }
 
 #[test]
-fn startup_failure_after_a_failed_fsync_names_the_disk_fault() {
+fn live_startup_failure_after_a_failed_fsync_names_the_disk_fault() {
     let Some(dir) = dir_with_redis() else { return };
     if std::fs::File::open("/dev/fuse").is_err() {
         println!("skipped: disk faults need /dev/fuse");
@@ -120,7 +120,7 @@ fn startup_failure_after_a_failed_fsync_names_the_disk_fault() {
 }
 
 #[test]
-fn slow_or_missing_primary_command_is_named_in_the_error() {
+fn live_slow_or_missing_primary_command_is_named_in_the_error() {
     let Some(dir) = dir_with_redis() else { return };
     for (command, reason) in
         [("'sleep', '0.85'", "command `sleep` took"), ("'./absent'", "command: cannot start")]
@@ -132,7 +132,7 @@ fn slow_or_missing_primary_command_is_named_in_the_error() {
 }
 
 #[test]
-fn terminal_shows_the_log_tail_of_a_server_that_does_not_start() {
+fn live_terminal_shows_the_log_tail_of_a_server_that_does_not_start() {
     let dir = TestDir::new();
     let target = redis_file(&dir, "seq 1000; echo unknown setting; exit 1", "");
     let ended = run(&dir, &target, "--faults none").with_code(255);

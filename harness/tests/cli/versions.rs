@@ -30,7 +30,7 @@ fn other_postgres_versions_serve_120_clients() {
 }
 
 #[test]
-fn zookeeper_serves_80_clients() {
+fn live_zookeeper_serves_80_clients() {
     let Some(_) = binary(SYSTEM, "java") else { return };
     assert_serves_every_client("zookeeper --concurrency 80");
     let Some(dir) = version_dir("zookeeper-3.9") else { return };

@@ -10,7 +10,7 @@ fn example(name: &str) -> String {
 }
 
 #[test]
-fn a_file_passes_the_token_of_an_answer_to_the_next_operation() {
+fn live_a_file_passes_the_token_of_an_answer_to_the_next_operation() {
     let dir = TestDir::new();
     let file = example("fenced-writes");
     finish(dir.raft(&["-w", &file, "-n", "1", "-t", "1s", "--faults", "none"])).without_violation();
@@ -22,7 +22,7 @@ fn a_file_passes_the_token_of_an_answer_to_the_next_operation() {
 }
 
 #[test]
-fn the_documented_commands_run_and_store_no_url_password_of_an_option() {
+fn live_the_documented_commands_run_and_store_no_url_password_of_an_option() {
     let dir = TestDir::new();
     let text = PAGE.split("```").find_map(|block| block.strip_prefix("toml\n# hot-key.toml\n")).unwrap();
     dir.file("hot-key.toml", &format!("{text}[options]\ndb.default = 'db://user:hunter1@localhost'"));

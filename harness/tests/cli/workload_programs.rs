@@ -41,7 +41,7 @@ fn assert_says(ended: Ended, text: &str) {
 }
 
 #[test]
-fn the_documented_example_passes_a_correct_store_and_names_a_violation() {
+fn live_the_documented_example_passes_a_correct_store_and_names_a_violation() {
     let dir = documented();
     for words in PAGE.lines().filter_map(|line| line.strip_prefix("stormglass ")) {
         let short = if words.starts_with("run") { SHORT } else { "" };
@@ -110,7 +110,7 @@ fn a_history_is_complete_only_if_each_final_read_succeeded_once() {
 }
 
 #[test]
-fn a_faulty_generator_program_ends_the_run() {
+fn live_a_faulty_generator_program_ends_the_run() {
     let dir = TestDir::new();
     let greeted = |rest: &str| format!("read -r x; echo {{}}; read -r x; {rest}; sleep 60");
     for (script, timeout, code, problem) in [
@@ -139,7 +139,7 @@ fn the_children_of_a_program_do_not_outlive_a_killed_check() {
 }
 
 #[test]
-fn a_suite_runs_its_checker_program_and_a_stored_run_does_not() {
+fn live_a_suite_runs_its_checker_program_and_a_stored_run_does_not() {
     let dir = TestDir::new();
     fs::create_dir(dir.path().join("tests")).unwrap();
     let script = r#"touch ran; index=$(grep '"invoke"' | sed -n '1s/[^0-9]*\([0-9]*\).*/\1/p')
@@ -174,7 +174,7 @@ fn a_suite_runs_its_checker_program_and_a_stored_run_does_not() {
 }
 
 #[test]
-fn a_run_keeps_the_workload_of_its_target_and_its_reads_are_not_coverage() {
+fn live_a_run_keeps_the_workload_of_its_target_and_its_reads_are_not_coverage() {
     let dir = TestDir::new();
     let client = r#"while read -r line; do
         id=${line#*'"id":'}
@@ -216,7 +216,7 @@ fn a_workload_file_for_one_object_refuses_a_history_with_several_keys() {
 }
 
 #[test]
-fn a_final_read_that_never_succeeds_prevents_a_valid_verdict() {
+fn live_a_final_read_that_never_succeeds_prevents_a_valid_verdict() {
     let dir = TestDir::new();
     dir.file("stormglass.py", include_str!("../../../targets/helpers/python/stormglass.py"));
     let client = "import stormglass, sys

@@ -30,7 +30,7 @@ fn write_shop(dir: &TestDir, availability: &str) {
 }
 
 #[test]
-fn an_api_that_needs_its_optional_cache_fails_and_a_correct_one_passes() {
+fn live_an_api_that_needs_its_optional_cache_fails_and_a_correct_one_passes() {
     let Some(dir) = dir_with_redis() else { return };
     let kill = json!({"class": "kill", "aim": "one", "nodes": ["cache-1"]});
     dir.file("kill.json", &schedule(&[json!({"id": 0, "at_ms": 1000, "for_ms": 3000, "fault": kill})]));
@@ -53,7 +53,7 @@ fn an_api_that_needs_its_optional_cache_fails_and_a_correct_one_passes() {
 }
 
 #[test]
-fn the_default_faults_test_an_optional_role_also_after_the_time_limit() {
+fn live_the_default_faults_test_an_optional_role_also_after_the_time_limit() {
     let Some(dir) = dir_with_redis() else { return };
     write_shop(&dir, "serves_without = ['cache']");
     let ended = execute(&dir, "run shop.toml -t 2s -r 30 --seed 1");
@@ -119,7 +119,7 @@ fn wrong_limits_are_refused_with_a_remedy() {
 }
 
 #[test]
-fn a_stopped_harness_does_not_blame_a_running_server() {
+fn live_a_stopped_harness_does_not_blame_a_running_server() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let flags = "-w set -c 4 -r 100 -t 4s --op-timeout 1m --max-outage 3s --max-latency p100=3s";

@@ -33,7 +33,7 @@ fn terminate(project: &Project, mut running: Running, suite: u32) {
 }
 
 #[test]
-fn sigterm_records_the_violation_of_the_run_under_way() {
+fn live_sigterm_records_the_violation_of_the_run_under_way() {
     for id in WITH_AND_WITHOUT_ID {
         let (project, args) = (Project::new(&["b", "a"]), format!("--resume --keep never {id}"));
         project.set("b.broken");
@@ -49,7 +49,7 @@ fn sigterm_records_the_violation_of_the_run_under_way() {
 }
 
 #[test]
-fn a_run_that_also_gets_the_engines_sigterm_still_checks_its_history() {
+fn live_a_run_that_also_gets_the_engines_sigterm_still_checks_its_history() {
     let project = Project::new(&["b"]);
     // Under `nohup`, the run would inherit an ignored SIGHUP.
     let mut command = project.command("env", "--default-signal=HUP");
@@ -65,7 +65,7 @@ fn a_run_that_also_gets_the_engines_sigterm_still_checks_its_history() {
 }
 
 #[test]
-fn process_1_reaps_orphans_and_stops_on_sigterm() {
+fn live_process_1_reaps_orphans_and_stops_on_sigterm() {
     let project = Project::new(&["b", "a"]);
     let mut command = project.command("unshare", "-Urpf --mount-proc --kill-child sh -c");
     command.args(["(sleep 600 &); exec \"$0\" suite n.toml", PROGRAM]);
@@ -125,14 +125,14 @@ fn merge_checks_a_killed_run_that_was_retried_elsewhere() {
 }
 
 #[test]
-fn a_killed_run_without_a_violation_is_repeated() {
+fn live_a_killed_run_without_a_violation_is_repeated() {
     let project = Project::new(&["b"]);
     kill_all(project.hold(project.suite_command("")));
     assert_eq!(executed(&project.suite("--resume").with_code(0)), 1);
 }
 
 #[test]
-fn a_crashed_run_is_not_retried_after_a_violation() {
+fn live_a_crashed_run_is_not_retried_after_a_violation() {
     let project = Project::new(&["b"]);
     project.set("b.broken");
     let running = project.hold(project.suite_command("--retry-harness 1 --keep never"));

@@ -67,7 +67,7 @@ fn merge_judges_the_share_of_finished_runs() {
 }
 
 #[test]
-fn at_least_is_judged_over_all_shards() {
+fn live_at_least_is_judged_over_all_shards() {
     let project = Project::new(&[]);
     project.write(&case("b", "runs = 2").replace("'valid'\nat_least = 0", "'invalid'\nat_least = 1"));
     project.suite("--campaign night --shard 1/2").with_code(0);

@@ -12,7 +12,7 @@ fn findings(hunt: &Json) -> impl Iterator<Item = &Json> {
 }
 
 #[test]
-fn stored_hunts_are_merged_with_their_findings() {
+fn live_stored_hunts_are_merged_with_their_findings() {
     for samples in releases_with_hunts().flat_map(Release::all_samples) {
         let copy = copy_of(&samples);
         let shards = find(copy.path(), "hunt*/hunt-*");

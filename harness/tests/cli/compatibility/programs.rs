@@ -114,7 +114,7 @@ fn a_stored_shuffle_draws_the_moves_that_it_had() {
 }
 
 #[test]
-fn a_program_for_maelstrom_runs() {
+fn live_a_program_for_maelstrom_runs() {
     if let Some(samples) = THIRD.supported_samples() {
         let dir = tempfile::tempdir().unwrap();
         let flags = "-w lin-kv -n 1 -c 2 -r 100 -t 1s -f none --min-operations 40 --op-timeout 30s";

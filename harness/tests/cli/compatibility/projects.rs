@@ -5,7 +5,7 @@ use crate::fixtures::version_dir;
 use crate::program::{finish, skip_missing};
 
 #[test]
-fn a_service_runs_with_its_helper() {
+fn live_a_service_runs_with_its_helper() {
     let Some(samples) = FOURTH.supported_samples() else { return };
     if !targets::target::is_installed("redis-server") {
         return skip_missing("redis-server");

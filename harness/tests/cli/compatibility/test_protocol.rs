@@ -11,7 +11,7 @@ use crate::driver::Driver;
 use crate::program::skip_missing;
 
 #[test]
-fn the_requests_of_version_1_get_their_answers() {
+fn live_the_requests_of_version_1_get_their_answers() {
     let Some(samples) = FIFTH.supported_samples() else { return };
     if !targets::target::is_installed("redis-server") {
         return skip_missing("redis-server");

@@ -153,7 +153,7 @@ fn assert_suite_is_merged(dir: &Path, pattern: &str) {
 }
 
 #[test]
-fn stored_suites_are_merged_with_their_results() {
+fn live_stored_suites_are_merged_with_their_results() {
     for release in releases() {
         for (samples, pattern) in release.all_samples().zip(release.suites) {
             assert_suite_is_merged(copy_of(&samples).path(), pattern);

@@ -42,6 +42,7 @@ pub fn compose_dir() -> Option<PathBuf> {
 impl Engine {
     /// Starts an engine that has the image `redis:7`, or reports that the test is skipped.
     pub fn start() -> Option<Self> {
+        crate::live::require_label();
         compose_dir()?;
         // Other users cannot start an engine, and may not have `dockerd` in their PATH.
         let is_missing = |program: &&str| !targets::target::is_installed(program);

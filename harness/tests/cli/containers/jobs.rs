@@ -35,7 +35,7 @@ fn project() -> Option<Engine> {
 }
 
 #[test]
-fn a_worker_in_a_container_loses_the_job_that_it_took_for_good() {
+fn live_a_worker_in_a_container_loses_the_job_that_it_took_for_good() {
     let Some(engine) = project() else { return };
     let ended =
         engine.execute(&format!("{RUN} --faults kill@worker --when job --recovery-limit 8s")).with_code(1);

@@ -24,7 +24,7 @@ networks: { back: { name: cache-network } }
 "#;
 
 #[test]
-fn a_replacement_loses_the_data_that_is_not_on_a_volume() {
+fn live_a_replacement_loses_the_data_that_is_not_on_a_volume() {
     let Some(engine) = Engine::start() else { return };
     let before = engine.resources();
     engine.dir.file("compose.yaml", UNUSED_VOLUME);

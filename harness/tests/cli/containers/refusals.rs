@@ -24,7 +24,7 @@ fn assert_refused(dir: &TestDir, path: &Path, args: &str, words: &str) {
 }
 
 #[test]
-fn each_hazard_is_refused_with_a_safe_remedy_that_works_and_then_the_risk_of_allowing_it() {
+fn live_each_hazard_is_refused_with_a_safe_remedy_that_works_and_then_the_risk_of_allowing_it() {
     let Some(compose) = compose_dir() else { return };
     let dir = TestDir::new();
     let hazards = [
@@ -56,7 +56,7 @@ fn each_hazard_is_refused_with_a_safe_remedy_that_works_and_then_the_risk_of_all
 }
 
 #[test]
-fn one_command_leaves_out_all_mounts_that_cannot_be_copied() {
+fn live_one_command_leaves_out_all_mounts_that_cannot_be_copied() {
     let Some(compose) = compose_dir() else { return };
     let dir = TestDir::new();
     dir.file(
@@ -82,7 +82,7 @@ fn one_command_leaves_out_all_mounts_that_cannot_be_copied() {
 }
 
 #[test]
-fn a_directory_means_the_files_that_compose_up_reads() {
+fn live_a_directory_means_the_files_that_compose_up_reads() {
     let Some(compose) = compose_dir() else { return };
     let dir = TestDir::new();
     assert_refused(&dir, &compose, "run redis --compose .", "has no compose.yaml");
@@ -161,7 +161,7 @@ fn a_compose_file_as_the_target_lists_its_services() {
 }
 
 #[test]
-fn a_suite_finds_the_project_beside_it_and_its_plan_depends_on_the_content() {
+fn live_a_suite_finds_the_project_beside_it_and_its_plan_depends_on_the_content() {
     let Some(compose) = compose_dir() else { return };
     let dir = TestDir::new();
     let case = |run: &str| format!("title = 'a'\n[[case]]\nname = 'a'\nrun = '{run}'\nexpect = 'valid'");

@@ -13,7 +13,7 @@ fn text_below(dir: &Path) -> String {
 }
 
 #[test]
-fn the_login_comes_from_the_project_and_every_secret_is_masked() {
+fn live_the_login_comes_from_the_project_and_every_secret_is_masked() {
     let project = r#"
 services:
   db:

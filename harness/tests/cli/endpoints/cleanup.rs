@@ -60,7 +60,7 @@ pub(super) fn keys(redis: &Redis) -> String {
 }
 
 #[test]
-fn the_keys_of_a_workload_file_are_removed_or_never_written() {
+fn live_the_keys_of_a_workload_file_are_removed_or_never_written() {
     let (Some(redis), dir) = (Redis::start(&[]), TestDir::new()) else { return };
     redis.request("set mine 1");
     let writes = ["mine", "k40000000"].map(|key| format!("{{ f = 'write', value = ['{key}', 2] }}"));
@@ -75,7 +75,7 @@ fn the_keys_of_a_workload_file_are_removed_or_never_written() {
 }
 
 #[test]
-fn a_prefix_in_use_is_safe_and_nothing_is_scanned() {
+fn live_a_prefix_in_use_is_safe_and_nothing_is_scanned() {
     let (Some(redis), Some(etcd)) = (Redis::start(&[]), Etcd::start(SYSTEM, &[])) else { return };
     redis.request("mset a[*/r0 mine a[*/r1 mine a[*/stormglass-runs mine");
     etcd.request("put a[*/r0 mine");
@@ -96,7 +96,7 @@ fn a_prefix_in_use_is_safe_and_nothing_is_scanned() {
 }
 
 #[test]
-fn every_signal_leaves_no_keys() {
+fn live_every_signal_leaves_no_keys() {
     let Some(redis) = Redis::start(&[]) else { return };
     for signals in [&[SIGTERM][..], &[SIGHUP, SIGHUP], &[SIGINT, SIGTERM], &[SIGKILL]] {
         let dir = TestDir::new();
@@ -115,7 +115,7 @@ fn every_signal_leaves_no_keys() {
 }
 
 #[test]
-fn the_removal_outlasts_a_run_that_exits_while_the_server_hangs() {
+fn live_the_removal_outlasts_a_run_that_exits_while_the_server_hangs() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let mut running = start_writing(&dir, &format!("redis --endpoint {} --op-timeout 50s", redis.address()));
@@ -131,7 +131,7 @@ fn the_removal_outlasts_a_run_that_exits_while_the_server_hangs() {
 }
 
 #[test]
-fn closing_the_terminal_ends_the_run_cleanly() {
+fn live_closing_the_terminal_ends_the_run_cleanly() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let flags = nix::fcntl::OFlag::O_RDWR | nix::fcntl::OFlag::O_NOCTTY | nix::fcntl::OFlag::O_CLOEXEC;
@@ -156,7 +156,7 @@ fn closing_the_terminal_ends_the_run_cleanly() {
 }
 
 #[test]
-fn a_run_under_nohup_ignores_sighup() {
+fn live_a_run_under_nohup_ignores_sighup() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let run = dir.run(&format!("redis --endpoint {} -t 500ms", redis.address()));
@@ -169,7 +169,7 @@ fn a_run_under_nohup_ignores_sighup() {
 }
 
 #[test]
-fn an_interrupted_suite_leaves_no_keys() {
+fn live_an_interrupted_suite_leaves_no_keys() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let case = format!(
@@ -187,7 +187,7 @@ fn an_interrupted_suite_leaves_no_keys() {
 }
 
 #[test]
-fn a_suite_reports_leftover_keys_and_keeps_their_list() {
+fn live_a_suite_reports_leftover_keys_and_keeps_their_list() {
     let Some(redis) = Redis::start(&[]) else { return };
     redis.request("acl setuser default -del -unlink -hset");
     let dir = TestDir::new();
@@ -205,7 +205,7 @@ fn a_suite_reports_leftover_keys_and_keeps_their_list() {
 }
 
 #[test]
-fn keys_are_removed_after_a_failover_and_during_a_migration() {
+fn live_keys_are_removed_after_a_failover_and_during_a_migration() {
     let Some(nodes) = Redis::cluster(SYSTEM, 2, 1, &[]) else { return };
     let [first, second, replica] = &nodes[..] else { unreachable!() };
     let dir = TestDir::new();
@@ -227,7 +227,7 @@ fn keys_are_removed_after_a_failover_and_during_a_migration() {
 }
 
 #[test]
-fn leftover_keys_are_reported_with_their_cause_and_a_working_command() {
+fn live_leftover_keys_are_reported_with_their_cause_and_a_working_command() {
     for rules in ["+@all", "+@all -@hash"] {
         let Some(redis) = Redis::start(&[]) else { return };
         redis.request(&format!("acl setuser sg on >old ~* {rules}"));
@@ -271,7 +271,7 @@ fn assert_clean_removes_only_aborted_runs(target: &str, address: &str, list: &dy
 }
 
 #[test]
-fn clean_needs_no_run_directory_and_skips_running_runs() {
+fn live_clean_needs_no_run_directory_and_skips_running_runs() {
     let (Some(redis), Some(etcd)) = (Redis::start(&[]), Etcd::start(SYSTEM, &[])) else { return };
     redis.request("set mine 1");
     etcd.request("put mine 1");
@@ -282,7 +282,7 @@ fn clean_needs_no_run_directory_and_skips_running_runs() {
 }
 
 #[test]
-fn etcd_leases_end_with_the_run() {
+fn live_etcd_leases_end_with_the_run() {
     let Some(etcd) = Etcd::start(SYSTEM, &[]) else { return };
     let lease = etcd.request("lease grant 600").split(' ').nth(1).unwrap().to_owned();
     let dir = TestDir::new();
@@ -295,7 +295,7 @@ fn etcd_leases_end_with_the_run() {
 }
 
 #[test]
-fn clean_goes_by_expiry_for_other_machines_and_trusts_no_list() {
+fn live_clean_goes_by_expiry_for_other_machines_and_trusts_no_list() {
     let Some(redis) = Redis::start(&[]) else { return };
     let store = |id: &str, expires: u64, names: Json| {
         let record = json!({"prefix": format!("{id}/"), "owner": {}, "expires": expires, "names": names, "series": {"r": 1}});

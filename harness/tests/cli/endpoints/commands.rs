@@ -43,7 +43,7 @@ fn await_exit(dir: &TestDir, pid_file: &str) {
 }
 
 #[test]
-fn restarted_server_loses_writes_and_outlives_the_run() {
+fn live_restarted_server_loses_writes_and_outlives_the_run() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     // The server keeps the command's standard output. `dir` finds it by its path and kills it.
@@ -68,7 +68,7 @@ fn restarted_server_loses_writes_and_outlives_the_run() {
 }
 
 #[test]
-fn background_process_can_write_after_the_run() {
+fn live_background_process_can_write_after_the_run() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let writer =
@@ -79,7 +79,7 @@ fn background_process_can_write_after_the_run() {
 }
 
 #[test]
-fn unobserved_fault_is_never_installed() {
+fn live_unobserved_fault_is_never_installed() {
     let Some(redis) = Redis::start(&[]) else { return };
     for (fields, outcome, reason) in [
         ("begin = 'true'", "indeterminate", "has no `seen` command"),
@@ -100,7 +100,7 @@ fn unobserved_fault_is_never_installed() {
 }
 
 #[test]
-fn hung_command_is_killed_and_its_output_is_cut() {
+fn live_hung_command_is_killed_and_its_output_is_cut() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let fields = "begin = 'trap \"\" TERM; sleep 99 & echo $! > pid; yes'\ntimeout = '1s'";
@@ -111,7 +111,7 @@ fn hung_command_is_killed_and_its_output_is_cut() {
 }
 
 #[test]
-fn fault_that_end_does_not_heal_is_reported() {
+fn live_fault_that_end_does_not_heal_is_reported() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let fields = MARK.replace("rm mark", "true") + "seen_within = '10ms'";
@@ -120,7 +120,7 @@ fn fault_that_end_does_not_heal_is_reported() {
 }
 
 #[test]
-fn end_runs_however_the_run_ends() {
+fn live_end_runs_however_the_run_ends() {
     let Some(redis) = Redis::start(&[]) else { return };
     let hanging = MARK.replace("touch mark", "echo $$ > pid; touch mark; sleep 99");
     for (fields, second) in
@@ -141,7 +141,7 @@ fn end_runs_however_the_run_ends() {
 }
 
 #[test]
-fn end_waits_for_a_slow_effect_after_a_lost_connection_and_ctrl_c() {
+fn live_end_waits_for_a_slow_effect_after_a_lost_connection_and_ctrl_c() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let slow = MARK.replace("touch mark", "(sleep 3; touch mark appeared) & touch began; exit 255");
@@ -153,7 +153,7 @@ fn end_waits_for_a_slow_effect_after_a_lost_connection_and_ctrl_c() {
 }
 
 #[test]
-fn values_stay_text_and_runs_store_no_secret_or_command() {
+fn live_values_stay_text_and_runs_store_no_secret_or_command() {
     let password = "$(touch${IFS}ran);sesame";
     let Some(redis) = Redis::start(&["--requirepass", password]) else { return };
     let dir = TestDir::new();
@@ -171,7 +171,7 @@ fn values_stay_text_and_runs_store_no_secret_or_command() {
 }
 
 #[test]
-fn no_command_begins_while_a_server_is_down() {
+fn live_no_command_begins_while_a_server_is_down() {
     let Some(servers) = Redis::replicated(crate::fixtures::SYSTEM, 1, &[]) else { return };
     let dir = TestDir::new();
     let cli = format!("redis-cli -s {}", servers[1].socket());
@@ -200,7 +200,7 @@ fn schedule_cannot_define_a_command() {
 }
 
 #[test]
-fn suite_passes_its_faults_to_runs() {
+fn live_suite_passes_its_faults_to_runs() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let run = format!("redis --endpoint {} {LIGHT} -t 2s --faults command:mine", redis.address());
@@ -211,7 +211,7 @@ fn suite_passes_its_faults_to_runs() {
 }
 
 #[test]
-fn harness_restarts_its_own_server_after_a_command_stopped_it() {
+fn live_harness_restarts_its_own_server_after_a_command_stopped_it() {
     let Some(binary) = Redis::binary(crate::fixtures::SYSTEM) else { return };
     let dir = TestDir::new();
     let target = r#"

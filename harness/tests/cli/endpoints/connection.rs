@@ -47,7 +47,7 @@ fn assert_no_password(ended: &Ended, dir: &Path) {
 }
 
 #[test]
-fn existing_redis_is_tested_and_left_unchanged() {
+fn live_existing_redis_is_tested_and_left_unchanged() {
     let Some(redis) = Redis::start(&["--requirepass", PASSWORD]) else { return };
     redis.request("set mine 1");
     let dir = TestDir::new();
@@ -67,7 +67,7 @@ fn unsupported_target_lists_those_that_support_endpoints() {
 }
 
 #[test]
-fn urls_give_the_login_and_the_database() {
+fn live_urls_give_the_login_and_the_database() {
     let Some(redis) = Redis::start(&["--requirepass", "other"]) else { return };
     redis.request(&format!("acl setuser me on >{PASSWORD} ~* +@all"));
     redis.request("config set slowlog-log-slower-than 0");
@@ -85,7 +85,7 @@ fn urls_give_the_login_and_the_database() {
 }
 
 #[test]
-fn environment_is_used_only_on_request_or_when_the_server_requires_it() {
+fn live_environment_is_used_only_on_request_or_when_the_server_requires_it() {
     let Some(redis) = Redis::start(&[]) else { return };
     let (dir, address) = (TestDir::new(), redis.address());
     let url = format!("redis://{address}");
@@ -105,7 +105,7 @@ fn environment_is_used_only_on_request_or_when_the_server_requires_it() {
 }
 
 #[test]
-fn etcdctl_variables_give_endpoints_certificates_and_user() {
+fn live_etcdctl_variables_give_endpoints_certificates_and_user() {
     let files = Certificates::new();
     let Some(etcd) = Etcd::cluster(SYSTEM, 1, Some(&files), &["--bcrypt-cost=4"]) else { return };
     for command in ["user add root:hunter2", "user grant-role root root", "auth enable"] {
@@ -127,7 +127,7 @@ fn etcdctl_variables_give_endpoints_certificates_and_user() {
 }
 
 #[test]
-fn wrong_settings_are_bad_input_and_reveal_no_password() {
+fn live_wrong_settings_are_bad_input_and_reveal_no_password() {
     let Some(redis) = Redis::start(&["--requirepass", "other"]) else { return };
     let (address, closed) = (redis.address(), Port::reserve());
     let url = format!("redis://:{ENCODED}@{address}");
@@ -153,7 +153,7 @@ fn wrong_settings_are_bad_input_and_reveal_no_password() {
 }
 
 #[test]
-fn tls_mistakes_are_named() {
+fn live_tls_mistakes_are_named() {
     let files = Certificates::new();
     let Some((plain, secure)) = Redis::start(&[]).zip(Redis::start_tls(SYSTEM, &files, &[])) else { return };
     let (ca, other) = (format!("--opt tls-ca={}", files.ca), Certificates::new());
@@ -173,7 +173,7 @@ fn tls_mistakes_are_named() {
 }
 
 #[test]
-fn connection_limit_follows_the_operation_timeout_and_can_be_set() {
+fn live_connection_limit_follows_the_operation_timeout_and_can_be_set() {
     let files = Certificates::new();
     let args = ["--requirepass", PASSWORD, "--tls-auth-clients", "no"];
     let Some(redis) = Redis::start_tls(SYSTEM, &files, &args) else { return };
@@ -193,7 +193,7 @@ fn connection_limit_follows_the_operation_timeout_and_can_be_set() {
 }
 
 #[test]
-fn file_of_options_works_in_runs_and_suites() {
+fn live_file_of_options_works_in_runs_and_suites() {
     let Some(redis) = Redis::start(&["--requirepass", PASSWORD]) else { return };
     let (dir, address) = (TestDir::new(), redis.address());
     dir.file("secret", PASSWORD);
@@ -224,7 +224,7 @@ fn file_of_options_works_in_runs_and_suites() {
 }
 
 #[test]
-fn a_certificate_can_be_pinned_or_have_another_name_and_is_still_verified() {
+fn live_a_certificate_can_be_pinned_or_have_another_name_and_is_still_verified() {
     let (own, expired, signed) =
         (Certificates::self_signed(4000), Certificates::self_signed(2001), Certificates::new());
     for (files, options, refusal) in [

@@ -47,7 +47,7 @@ fn has_run(redis: &Redis, command: &str) -> bool {
 }
 
 #[test]
-fn one_cluster_node_leads_to_all_also_during_resharding() {
+fn live_one_cluster_node_leads_to_all_also_during_resharding() {
     let Some(nodes) = Redis::cluster(SYSTEM, 3, 0, &["--cluster-node-timeout", "60000"]) else { return };
     let all = || nodes.iter().map(Redis::address);
     let one = format!("redis --endpoint {}", nodes[0].address());
@@ -94,7 +94,7 @@ fn one_cluster_node_leads_to_all_also_during_resharding() {
 }
 
 #[test]
-fn ask_for_one_key_does_not_redirect_the_reads_of_others() {
+fn live_ask_for_one_key_does_not_redirect_the_reads_of_others() {
     let Some(nodes) = Redis::cluster(SYSTEM, 2, 0, &["--cluster-node-timeout", "60000"]) else { return };
     let (old, new, dir) = (&nodes[0], &nodes[1], TestDir::new());
     let args =
@@ -121,13 +121,13 @@ fn ask_for_one_key_does_not_redirect_the_reads_of_others() {
 }
 
 #[test]
-fn replica_of_an_unused_cluster_is_discovered() {
+fn live_replica_of_an_unused_cluster_is_discovered() {
     let Some(nodes) = Redis::cluster(SYSTEM, 1, 1, &["--repl-ping-replica-period", "3600"]) else { return };
     uses(&format!("redis --endpoint {}", nodes[0].address()), nodes.iter().map(Redis::address));
 }
 
 #[test]
-fn cluster_behind_nat_needs_an_address_for_each_primary() {
+fn live_cluster_behind_nat_needs_an_address_for_each_primary() {
     let Some(nodes) = Redis::cluster(SYSTEM, 2, 0, &[]) else { return };
     let (stranger, closed) = (Redis::start(&[]).unwrap(), Port::reserve());
     for (node, port) in nodes.iter().zip([closed.number, stranger.port.number]) {
@@ -145,7 +145,7 @@ fn cluster_behind_nat_needs_an_address_for_each_primary() {
 }
 
 #[test]
-fn replication_is_discovered_from_any_server() {
+fn live_replication_is_discovered_from_any_server() {
     let Some(mut servers) = Redis::replicated(SYSTEM, 2, &[]) else { return };
     let all: Vec<_> = servers.iter().map(Redis::address).collect();
     uses(&format!("redis --endpoint {}", all[1]), all.clone());
@@ -164,7 +164,7 @@ fn replication_is_discovered_from_any_server() {
 }
 
 #[test]
-fn announced_address_of_an_unrelated_server_is_left_out() {
+fn live_announced_address_of_an_unrelated_server_is_left_out() {
     let Some(stranger) = Redis::start(&[]) else { return };
     let servers =
         Redis::replicated(SYSTEM, 1, &["--replica-announce-port", &stranger.port.number.to_string()])
@@ -175,7 +175,7 @@ fn announced_address_of_an_unrelated_server_is_left_out() {
 }
 
 #[test]
-fn unrelated_servers_are_refused_but_two_names_of_one_are_not() {
+fn live_unrelated_servers_are_refused_but_two_names_of_one_are_not() {
     let hidden =
         ["INFO", "ROLE", "HELLO"].map(|command| format!("--rename-command {command} my-{command}")).join(" ");
     for (args, evidence, nodes) in
@@ -191,7 +191,7 @@ fn unrelated_servers_are_refused_but_two_names_of_one_are_not() {
 }
 
 #[test]
-fn clients_use_the_primary_that_sentinel_names() {
+fn live_clients_use_the_primary_that_sentinel_names() {
     let Some(servers) =
         Redis::replicated(SYSTEM, 1, &["--requirepass", "hunter2", "--masterauth", "hunter2"])
     else {
@@ -227,7 +227,7 @@ fn clients_use_the_primary_that_sentinel_names() {
 }
 
 #[test]
-fn etcd_members_are_discovered_and_may_be_dead() {
+fn live_etcd_members_are_discovered_and_may_be_dead() {
     let Some(mut members) = Etcd::cluster(SYSTEM, 3, None, &[]) else { return };
     let all: Vec<_> = members.iter().map(Etcd::address).collect();
     let forwarded = Forwarder::to(all[0].clone());
@@ -253,7 +253,7 @@ fn etcd_members_are_discovered_and_may_be_dead() {
 }
 
 #[test]
-fn etcd_proxy_belongs_to_its_cluster() {
+fn live_etcd_proxy_belongs_to_its_cluster() {
     let Some(etcd) = Etcd::start("etcd-newest", &[]) else { return };
     refused(&format!("etcd --endpoint https://{}", etcd.address()), "does not use TLS");
     let port = Port::reserve();

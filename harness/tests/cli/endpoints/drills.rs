@@ -22,7 +22,7 @@ fn primaries(servers: &[Redis]) -> Vec<usize> {
 }
 
 #[test]
-fn failover_respects_priorities_and_leaves_no_chained_replica() {
+fn live_failover_respects_priorities_and_leaves_no_chained_replica() {
     let Some(servers) = Redis::replicated(SYSTEM, 2, &[]) else { return };
     servers[1].request("config set replica-priority 0");
     let (ended, event) = drill(&servers[0], "failover", "");
@@ -39,7 +39,7 @@ fn failover_respects_priorities_and_leaves_no_chained_replica() {
 }
 
 #[test]
-fn refused_failover_is_skipped() {
+fn live_refused_failover_is_skipped() {
     for (version, has_sentinel, reason) in
         [("redis-6.0", false, "6.2 or later"), (SYSTEM, true, "sentinel-failover")]
     {
@@ -68,7 +68,7 @@ fn check_cluster_drill(version: &str, name: &str) {
 }
 
 #[test]
-fn cluster_failover_promotes_the_replica() {
+fn live_cluster_failover_promotes_the_replica() {
     check_cluster_drill(SYSTEM, "cluster-failover");
 }
 
@@ -123,7 +123,7 @@ fn upgrade(run: &str, old: &str, new: &str, versions: [&str; 2]) -> Vec<Json> {
 }
 
 #[test]
-fn redis_is_upgraded_with_the_primary_last() {
+fn live_redis_is_upgraded_with_the_primary_last() {
     let Some((old, new)) = Redis::binary("redis-6.2").zip(Redis::binary("redis-8")) else { return };
     let nodes = upgrade("redis -n 2 --opt topology=replicas", &old, &new, ["6.2.", "8."]);
     assert_eq!([&nodes[0]["node"], &nodes[1]["node"]], ["n2", "n1"]);
@@ -137,7 +137,7 @@ fn etcd_is_upgraded() {
 }
 
 #[test]
-fn failed_upgrade_stops_at_the_first_node() {
+fn live_failed_upgrade_stops_at_the_first_node() {
     let Some(old) = Redis::binary(SYSTEM) else { return };
     let dir = TestDir::new();
     let run = "redis -n 2 --opt topology=replicas --rate 100 -t 500ms --recovery-limit 500ms";

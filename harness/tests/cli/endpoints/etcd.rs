@@ -87,7 +87,7 @@ fn assert_no_errors(dir: &TestDir, texts: &[&str]) {
 }
 
 #[test]
-fn disabled_gateway_affects_only_the_json_interface() {
+fn live_disabled_gateway_affects_only_the_json_interface() {
     let Some(etcd) = Etcd::start(NEW, &["--enable-grpc-gateway=false"]) else { return };
     Run::start(&etcd, "-t 300ms").assert_served();
     Run::start(&etcd, "--opt interface=json").assert_rejected(&["disabled", "interface=grpc"]);
@@ -95,7 +95,7 @@ fn disabled_gateway_affects_only_the_json_interface() {
 }
 
 #[test]
-fn target_file_may_name_the_interface() {
+fn live_target_file_may_name_the_interface() {
     let Some(etcd) = binary(NEW, "etcd") else { return };
     let released = include_str!("../../released/2a1217b/targets/etcd.toml");
     let run = |text: &str| {
@@ -111,7 +111,7 @@ fn target_file_may_name_the_interface() {
 }
 
 #[test]
-fn release_after_expiry_is_reported_as_a_lost_lock() {
+fn live_release_after_expiry_is_reported_as_a_lost_lock() {
     let Some(etcd) = Etcd::start(OLD, &[]) else { return };
     let runs = ["interface=grpc", "interface=json", "locks=service"]
         .map(|option| Run::start(&etcd, &format!("-t 60s -w lock --opt stall-one-in=1 --opt {option}")));
@@ -123,7 +123,7 @@ fn release_after_expiry_is_reported_as_a_lost_lock() {
 }
 
 #[test]
-fn full_database_is_unknown_and_named() {
+fn live_full_database_is_unknown_and_named() {
     let Some(etcd) = Etcd::start(NEW, &["--quota-backend-bytes=1"]) else { return };
     assert!(etcd.request("put a b").contains("database space exceeded"));
     let (ended, dir) = Run::start(&etcd, "-t 1s -w append --recovery-limit 1s --allow overfill").end();
@@ -135,7 +135,7 @@ fn full_database_is_unknown_and_named() {
 }
 
 #[test]
-fn member_that_announces_the_address_of_another_is_named() {
+fn live_member_that_announces_the_address_of_another_is_named() {
     let Some(mut members) = Etcd::cluster(NEW, 3, None, &[]) else { return };
     let first = members[0].address();
     members[2].server.command.push(format!("--advertise-client-urls=http://{first}"));
@@ -151,7 +151,7 @@ fn member_that_announces_the_address_of_another_is_named() {
 }
 
 #[test]
-fn degraded_cluster_is_tested_and_writes_without_a_leader_fail() {
+fn live_degraded_cluster_is_tested_and_writes_without_a_leader_fail() {
     let timing = ["--heartbeat-interval=50", "--election-timeout=500"];
     let Some(mut members) = Etcd::cluster(NEW, 3, None, &timing) else { return };
     members[2].server.kill();

@@ -20,7 +20,7 @@ fn fail_over(nodes: &[Redis]) {
 }
 
 #[test]
-fn a_balancer_that_stays_on_the_former_primary_is_an_outage() {
+fn live_a_balancer_that_stays_on_the_former_primary_is_an_outage() {
     let Some(nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     let front = Forwarder::to(nodes[0].address());
     let flags = "-t 1s -r 20 -c 4 --min-operations 70 --recovery-limit 2s --max-outage 1s";
@@ -33,7 +33,7 @@ fn a_balancer_that_stays_on_the_former_primary_is_an_outage() {
 }
 
 #[test]
-fn a_kept_connection_on_the_former_primary_is_a_warning() {
+fn live_a_kept_connection_on_the_former_primary_is_a_warning() {
     let Some(nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     let front = Forwarder::to(nodes[0].address());
     let ended = through(&front, &format!("{LOAD} --opt promise=durable --op-timeout 20s"), || {
@@ -45,7 +45,7 @@ fn a_kept_connection_on_the_former_primary_is_a_warning() {
 }
 
 #[test]
-fn new_connections_that_lead_astray_or_nowhere_fail_the_run() {
+fn live_new_connections_that_lead_astray_or_nowhere_fail_the_run() {
     let Some((primary, stray)) = Redis::start(&[]).zip(Redis::start(&[])) else { return };
     let closed = Port::reserve();
     for (backend, text) in [(stray.address(), "broken: consistent"), (closed.address(), "on new connections")]
@@ -59,7 +59,7 @@ fn new_connections_that_lead_astray_or_nowhere_fail_the_run() {
 }
 
 #[test]
-fn a_balancer_before_etcd_gets_all_requests_and_a_member_does_not() {
+fn live_a_balancer_before_etcd_gets_all_requests_and_a_member_does_not() {
     let Some(members) = Etcd::cluster(SYSTEM, 3, None, &[]) else { return };
     let front = Forwarder::start(members.iter().map(Etcd::address).collect(), std::time::Duration::ZERO);
     for (address, is_front) in [(front.address(), true), (members[0].address(), false)] {
@@ -71,14 +71,14 @@ fn a_balancer_before_etcd_gets_all_requests_and_a_member_does_not() {
 }
 
 #[test]
-fn a_fault_on_the_connections_to_the_primary_hits_its_front() {
+fn live_a_fault_on_the_connections_to_the_primary_hits_its_front() {
     let Some(nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     let front = Forwarder::to(nodes[0].address());
     through(&front, "-t 2s -r 100 --op-timeout 20s -f network:reset=5%@primaries", || ()).with_code(0);
 }
 
 #[test]
-fn clients_that_keep_their_sessions_do_not_pass_behind_a_closed_front() {
+fn live_clients_that_keep_their_sessions_do_not_pass_behind_a_closed_front() {
     let Some(etcd) = Etcd::cluster(SYSTEM, 1, None, &[]) else { return };
     let (front, closed, dir) = (Forwarder::to(etcd[0].address()), Port::reserve(), TestDir::new());
     let flags = "-w election -t 1s -r 50 --min-operations 400 --op-timeout 20s";

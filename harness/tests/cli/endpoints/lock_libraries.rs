@@ -53,7 +53,7 @@ fn is_state(event: &Json, state: &str) -> bool {
 }
 
 #[test]
-fn a_stall_within_a_release_finds_a_separate_owner_check() {
+fn live_a_stall_within_a_release_finds_a_separate_owner_check() {
     if !installed() {
         return;
     }
@@ -72,7 +72,7 @@ fn a_stall_within_a_release_finds_a_separate_owner_check() {
 }
 
 #[test]
-fn a_stall_stops_background_renewal() {
+fn live_a_stall_stops_background_renewal() {
     if !installed() {
         return;
     }
@@ -84,7 +84,7 @@ fn a_stall_stops_background_renewal() {
 }
 
 #[test]
-fn a_pause_stops_the_children_and_outlasts_the_operation_timeout() {
+fn live_a_pause_stops_the_children_and_outlasts_the_operation_timeout() {
     if !installed() {
         return;
     }
@@ -111,7 +111,7 @@ fn a_pause_stops_the_children_and_outlasts_the_operation_timeout() {
 }
 
 #[test]
-fn a_killed_holder_no_longer_holds_a_lock_without_a_lease() {
+fn live_a_killed_holder_no_longer_holds_a_lock_without_a_lease() {
     if !installed() {
         return;
     }
@@ -128,7 +128,7 @@ fn a_killed_holder_no_longer_holds_a_lock_without_a_lease() {
 }
 
 #[test]
-fn a_reported_loss_is_recorded_and_fails_the_next_renewal() {
+fn live_a_reported_loss_is_recorded_and_fails_the_next_renewal() {
     if !installed() {
         return;
     }
@@ -142,7 +142,7 @@ fn a_reported_loss_is_recorded_and_fails_the_next_renewal() {
 }
 
 #[test]
-fn a_library_reaches_the_primary_that_sentinel_announces_until_a_partition() {
+fn live_a_library_reaches_the_primary_that_sentinel_announces_until_a_partition() {
     if !installed() {
         return;
     }
@@ -156,7 +156,7 @@ fn a_library_reaches_the_primary_that_sentinel_announces_until_a_partition() {
 }
 
 #[test]
-fn a_library_follows_an_existing_sentinel_through_the_proxy() {
+fn live_a_library_follows_an_existing_sentinel_through_the_proxy() {
     let Some(redis) = Redis::start(&["--requirepass", "p@ss/word"]).filter(|_| installed()) else { return };
     let sentinel = redis.sentinel(SYSTEM, "shop", &[]).unwrap();
     let args = format!(
@@ -171,7 +171,7 @@ fn a_library_follows_an_existing_sentinel_through_the_proxy() {
 }
 
 #[test]
-fn listed_keys_are_removed_and_the_password_is_not_stored() {
+fn live_listed_keys_are_removed_and_the_password_is_not_stored() {
     let Some(redis) = Redis::start(&["--requirepass", "p@ss/word"]).filter(|_| installed()) else { return };
     redis.request("set other 1");
     let args =
@@ -187,7 +187,7 @@ fn listed_keys_are_removed_and_the_password_is_not_stored() {
 }
 
 #[test]
-fn unusable_clients_and_settings_are_bad_input() {
+fn live_unusable_clients_and_settings_are_bad_input() {
     if !installed() {
         return;
     }

@@ -107,7 +107,7 @@ fn utc_now() -> String {
 }
 
 #[test]
-fn an_upgrade_shows_as_an_outage_and_a_new_version() {
+fn live_an_upgrade_shows_as_an_outage_and_a_new_version() {
     let Some(valkey) = Redis::binary("valkey-9") else { return };
     let durable = ["--appendonly", "yes", "--appendfsync", "always"];
     let Some(mut redis) = Redis::start_version("redis-6.2", &durable) else { return };
@@ -148,7 +148,7 @@ fn an_upgrade_shows_as_an_outage_and_a_new_version() {
 }
 
 #[test]
-fn refused_writes_are_a_partial_outage_with_the_servers_error() {
+fn live_refused_writes_are_a_partial_outage_with_the_servers_error() {
     let Some(redis) = Redis::start(&[]) else { return };
     let mut trial = Trial::start(&format!("redis --endpoint {} -w register -c 6 -t 10m", redis.address()));
     redis.request("config set min-replicas-to-write 1");
@@ -181,7 +181,7 @@ fn a_dead_shard_is_an_outage_of_that_server() {
 }
 
 #[test]
-fn an_injected_fault_is_named_with_its_outage() {
+fn live_an_injected_fault_is_named_with_its_outage() {
     let Some(redis) = Redis::start(&[]) else { return };
     let (dir, address) = (TestDir::new(), redis.address());
     let fault = serde_json::json!({"class": "partition", "kind": "unreachable", "grudge": {"clients": ["n1"], "n1": ["clients"]}});
@@ -198,7 +198,7 @@ fn an_injected_fault_is_named_with_its_outage() {
 }
 
 #[test]
-fn an_unknown_verdict_quotes_the_server() {
+fn live_an_unknown_verdict_quotes_the_server() {
     let short = "-w register -c 40 -t 1s --rate 300 --recovery-limit 200ms --allow overfill";
     for (args, error) in [
         (&["--rename-command", "EVAL", "other"][..], "ERR unknown command"),
@@ -220,7 +220,7 @@ fn an_unknown_verdict_quotes_the_server() {
 }
 
 #[test]
-fn a_healthy_server_at_a_low_rate_has_no_errors_and_no_recovery() {
+fn live_a_healthy_server_at_a_low_rate_has_no_errors_and_no_recovery() {
     let Some(redis) = Redis::start(&[]) else { return };
     let args = "-w register -c 1 -t 2s --rate 2 --op-timeout 50s";
     let output = Output::of(&format!("redis --endpoint {} {args}", redis.address()));
@@ -233,7 +233,7 @@ fn a_healthy_server_at_a_low_rate_has_no_errors_and_no_recovery() {
 }
 
 #[test]
-fn a_violation_has_a_time_of_day_and_a_server() {
+fn live_a_violation_has_a_time_of_day_and_a_server() {
     let Some(redis) = Redis::start(&[]) else { return };
     let mut trial = Trial::start(&format!("redis --endpoint {} -w register -c 1 -t 10m", redis.address()));
     let run = trial.dir.latest();
@@ -258,7 +258,7 @@ fn assert_names_version(target: &str, program: &str, product: &str) {
 }
 
 #[test]
-fn started_servers_are_named_with_their_version() {
+fn live_started_servers_are_named_with_their_version() {
     assert_names_version("redis", "redis-server", "Redis");
     assert_names_version("etcd", "etcd", "etcd");
 }
@@ -280,7 +280,7 @@ fn assert_restart_is_told(mut trial: Trial, address: &str) {
 }
 
 #[test]
-fn a_restart_of_redis_is_recorded_and_told() {
+fn live_a_restart_of_redis_is_recorded_and_told() {
     let Some(mut redis) = Redis::start(&[]) else { return };
     let trial = Trial::start(&format!("redis --endpoint {} -w queue -t 10m", redis.address()));
     redis.restart();
@@ -288,7 +288,7 @@ fn a_restart_of_redis_is_recorded_and_told() {
 }
 
 #[test]
-fn a_restart_of_etcd_is_recorded_and_told() {
+fn live_a_restart_of_etcd_is_recorded_and_told() {
     let Some(mut etcd) = Etcd::start(SYSTEM, &[]) else { return };
     let trial = Trial::start(&format!("etcd --endpoint {} -c 2 -t 10m", etcd.address()));
     etcd.restart();
@@ -296,7 +296,7 @@ fn a_restart_of_etcd_is_recorded_and_told() {
 }
 
 #[test]
-fn an_interrupt_names_the_fault_that_it_waits_for() {
+fn live_an_interrupt_names_the_fault_that_it_waits_for() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let [begun, end] = ["begun", "end"].map(|name| dir.path().join(name));

@@ -84,7 +84,7 @@ fn assert_every_fault_has_evidence(args: &str) {
 }
 
 #[test]
-fn every_fault_affects_redis_over_a_unix_socket() {
+fn live_every_fault_affects_redis_over_a_unix_socket() {
     let Some(redis) = Redis::start(&[]) else { return };
     assert_every_fault_has_evidence(&format!("redis --endpoint unix://{}", redis.socket()));
     assert_eq!(redis.request("dbsize"), "0");
@@ -104,7 +104,7 @@ fn every_fault_affects_etcd_over_tls() {
 }
 
 #[test]
-fn fault_affects_only_the_named_client_and_replays() {
+fn live_fault_affects_only_the_named_client_and_replays() {
     let (Some(redis), dir) = (Redis::start(&[]), TestDir::new()) else { return };
     let args = format!("redis --endpoint {} -c 3 --rate 200 --time-limit 600ms", redis.address());
     finish(dir.run(&format!("{args} --faults network:lag(client-1)=5ms@primaries"))).without_violation();
@@ -117,7 +117,7 @@ fn fault_affects_only_the_named_client_and_replays() {
 }
 
 #[test]
-fn fault_on_an_unused_replica_is_skipped() {
+fn live_fault_on_an_unused_replica_is_skipped() {
     let (Some(servers), dir) = (Redis::replicated(SYSTEM, 1, &[]), TestDir::new()) else { return };
     let steps = in_turn(&dir, 100, &[network("lag", &["n2"], json!({"delay": {"mean-us": 5000}}))]);
     let ended = finish(dir.run(&format!("redis --endpoint {} -c 1 {steps} --json", servers[0].address())))
@@ -127,7 +127,7 @@ fn fault_on_an_unused_replica_is_skipped() {
 }
 
 #[test]
-fn held_requests_leave_no_keys_after_an_interrupt() {
+fn live_held_requests_leave_no_keys_after_an_interrupt() {
     let Some(redis) = Redis::start(&[]) else { return };
     let hold = network("lag", &["n1"], json!({"delay": {"mean-us": 60_000_000}}));
     assert_no_client_escapes(
@@ -147,7 +147,7 @@ fn counter_program() -> Option<String> {
 }
 
 #[test]
-fn no_client_escapes_through_the_addresses_of_a_cluster() {
+fn live_no_client_escapes_through_the_addresses_of_a_cluster() {
     let Some((program, nodes)) = counter_program().zip(Redis::cluster(SYSTEM, 2, 1, &[])) else { return };
     // The cluster announces this node under another name.
     let args = format!("redis --endpoint localhost:{} -w counter --op-timeout 1s", nodes[0].port.number);
@@ -157,7 +157,7 @@ fn no_client_escapes_through_the_addresses_of_a_cluster() {
 }
 
 #[test]
-fn no_program_escapes_through_the_addresses_of_a_sentinel() {
+fn live_no_program_escapes_through_the_addresses_of_a_sentinel() {
     let Some((program, servers)) = counter_program().zip(Redis::replicated(SYSTEM, 1, &[])) else { return };
     let sentinel = servers[0].sentinel(SYSTEM, "main", &[]).unwrap();
     let args =
@@ -166,7 +166,7 @@ fn no_program_escapes_through_the_addresses_of_a_sentinel() {
 }
 
 #[test]
-fn only_requested_faults_are_planned() {
+fn live_only_requested_faults_are_planned() {
     let Some(redis) = Redis::start(&[]) else { return };
     for (flags, expected) in
         [("", &[][..]), ("--no-proxy", &[]), ("--profile brutal", &["partition", "network"])]
@@ -181,7 +181,7 @@ fn only_requested_faults_are_planned() {
 }
 
 #[test]
-fn impossible_faults_are_refused_with_a_remedy() {
+fn live_impossible_faults_are_refused_with_a_remedy() {
     let (Some(servers), dir) = (Redis::replicated(SYSTEM, 1, &[]), TestDir::new()) else { return };
     let existing = |flags: &str| format!("redis --endpoint {} {flags}", servers[0].address());
     for (args, remedy) in [

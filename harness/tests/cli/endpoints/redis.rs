@@ -67,7 +67,7 @@ fn run_in_every_topology(version: &str, workloads: &[&str]) {
 }
 
 #[test]
-fn old_and_new_redis_start_in_every_topology() {
+fn live_old_and_new_redis_start_in_every_topology() {
     in_parallel(&[OLD, NEW], |version| run_in_every_topology(version, &["register"]));
 }
 
@@ -94,7 +94,7 @@ fn every_workload_runs_on_existing_servers_and_leaves_no_keys() {
 }
 
 #[test]
-fn options_select_the_guarantee_that_is_checked() {
+fn live_options_select_the_guarantee_that_is_checked() {
     let Some(redis) = Redis::start_version(NEW, &["--appendonly", "yes", "--appendfsync", "always"]) else {
         return;
     };
@@ -115,7 +115,7 @@ fn options_select_the_guarantee_that_is_checked() {
 }
 
 #[test]
-fn servers_that_cannot_acknowledge_are_bad_input() {
+fn live_servers_that_cannot_acknowledge_are_bad_input() {
     let (Some(old), Some(new)) = (Redis::start_version(OLD, &[]), Redis::replicated(NEW, 1, &[])) else {
         return;
     };
@@ -138,7 +138,7 @@ fn servers_that_cannot_acknowledge_are_bad_input() {
 }
 
 #[test]
-fn updates_are_lost_only_without_watch() {
+fn live_updates_are_lost_only_without_watch() {
     let Some(redis) = Redis::start(&[]) else { return };
     let args = format!("redis --endpoint {} -w counter --rate 0", redis.address());
     let counter_after = |transactions: &str, is_done: &dyn Fn(&TestDir) -> bool| {
@@ -163,7 +163,7 @@ fn updates_are_lost_only_without_watch() {
 }
 
 #[test]
-fn command_refused_inside_a_script_is_a_definite_failure() {
+fn live_command_refused_inside_a_script_is_a_definite_failure() {
     let cases = [OLD, SYSTEM, NEW].map(|version| {
         [(version, "config set maxmemory 1", "OOM"), (version, "acl setuser default -set", "script")]
     });
@@ -178,7 +178,7 @@ fn command_refused_inside_a_script_is_a_definite_failure() {
 }
 
 #[test]
-fn redlock_uses_a_majority_of_the_given_servers_and_leaves_no_keys() {
+fn live_redlock_uses_a_majority_of_the_given_servers_and_leaves_no_keys() {
     let servers: Option<Vec<_>> = (0..3).map(|_| Redis::start(&["--requirepass", "hush"])).collect();
     let Some(mut servers) = servers else { return };
     let endpoints = servers.iter().map(Redis::address).collect::<Vec<_>>().join(",");

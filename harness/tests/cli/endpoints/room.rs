@@ -26,7 +26,7 @@ fn assert_says(output: &str, text: &str) {
 }
 
 #[test]
-fn a_full_redis_is_refused_before_any_write_and_needs_consent() {
+fn live_a_full_redis_is_refused_before_any_write_and_needs_consent() {
     let Some(redis) = Redis::start(&["--maxmemory", "100kb"]) else { return };
     let dir = TestDir::new();
     for policy in ["allkeys-lru", "volatile-lru", "noeviction"] {
@@ -46,7 +46,7 @@ fn a_full_redis_is_refused_before_any_write_and_needs_consent() {
 }
 
 #[test]
-fn a_full_etcd_gets_its_alarm_only_with_consent_and_keeps_it() {
+fn live_a_full_etcd_gets_its_alarm_only_with_consent_and_keeps_it() {
     let Some(etcd) = Etcd::start(SYSTEM, &["--quota-backend-bytes=1"]) else { return };
     let dir = TestDir::new();
     let run = |args| finish(dir.run(&format!("etcd --endpoint {} {args}", etcd.address())));
@@ -59,7 +59,7 @@ fn a_full_etcd_gets_its_alarm_only_with_consent_and_keeps_it() {
 }
 
 #[test]
-fn a_replica_counts_unless_it_is_over_its_limit_and_the_run_cannot_promote_it() {
+fn live_a_replica_counts_unless_it_is_over_its_limit_and_the_run_cannot_promote_it() {
     let Some(servers) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     let [primary, replica] = &servers[..] else { unreachable!() };
     let dir = TestDir::new();
@@ -75,7 +75,7 @@ fn a_replica_counts_unless_it_is_over_its_limit_and_the_run_cannot_promote_it() 
 }
 
 #[test]
-fn members_of_etcd_that_the_run_does_not_measure_are_named() {
+fn live_members_of_etcd_that_the_run_does_not_measure_are_named() {
     let Some(members) = Etcd::cluster(SYSTEM, 2, None, &[]) else { return };
     let args = format!("etcd --endpoint {} -w set -t 300ms --min-operations 20", members[0].address());
     let ended = finish(TestDir::new().run(&format!("{args} --opt discover=false"))).with_code(0);
@@ -83,7 +83,7 @@ fn members_of_etcd_that_the_run_does_not_measure_are_named() {
 }
 
 #[test]
-fn an_acl_that_forbids_all_writes_is_refused_without_warnings() {
+fn live_an_acl_that_forbids_all_writes_is_refused_without_warnings() {
     let Some(redis) = Redis::start(&[]) else { return };
     for rules in ["~app:* +@all", "~* +@all -@write"] {
         redis.request(&format!("acl setuser sg reset on >secret {rules}"));
@@ -94,7 +94,7 @@ fn an_acl_that_forbids_all_writes_is_refused_without_warnings() {
 }
 
 #[test]
-fn a_stop_for_room_is_unknown_unless_data_was_lost() {
+fn live_a_stop_for_room_is_unknown_unless_data_was_lost() {
     for (request, code) in [("ping", 2), ("flushall", 1)] {
         let Some(redis) = Redis::start(&["--maxmemory", "42mb", "--maxmemory-policy", "allkeys-lru"]) else {
             return;
@@ -117,7 +117,7 @@ fn occupy(redis: &Redis, count: usize) -> Vec<TcpStream> {
 }
 
 #[test]
-fn a_server_with_few_free_connections_is_refused_before_any_write_and_needs_consent() {
+fn live_a_server_with_few_free_connections_is_refused_before_any_write_and_needs_consent() {
     let Some(redis) = Redis::start(&["--maxclients", "30"]) else { return };
     let dir = TestDir::new();
     assert_says(&run(&dir, &redis, "-c 20").with_code(254).stderr, "use --concurrency");
@@ -132,7 +132,7 @@ fn a_server_with_few_free_connections_is_refused_before_any_write_and_needs_cons
 }
 
 #[test]
-fn the_default_clients_fit_the_connections_of_the_tightest_replica() {
+fn live_the_default_clients_fit_the_connections_of_the_tightest_replica() {
     let Some(servers) = Redis::replicated(SYSTEM, 2, &[]) else { return };
     servers[2].request("config set maxclients 26");
     let ended = run(&TestDir::new(), &servers[0], "-w set -t 300ms --min-operations 50 --json").with_code(0);
@@ -142,7 +142,7 @@ fn the_default_clients_fit_the_connections_of_the_tightest_replica() {
 }
 
 #[test]
-fn a_run_gives_its_connections_back_when_the_server_fills() {
+fn live_a_run_gives_its_connections_back_when_the_server_fills() {
     let Some(redis) = Redis::start(&["--maxclients", "40"]) else { return };
     let dir = TestDir::new();
     let mut running = start(&dir, &format!("redis --endpoint {} -w set --rate 200", redis.address()));
@@ -166,7 +166,7 @@ fn is_served(mut connection: &TcpStream) -> bool {
 }
 
 #[test]
-fn a_cache_in_normal_use_runs_and_its_evictions_are_reported() {
+fn live_a_cache_in_normal_use_runs_and_its_evictions_are_reported() {
     let Some(redis) = Redis::start(&["--maxmemory", "4mb", "--maxmemory-policy", "volatile-lru"]) else {
         return;
     };
@@ -178,7 +178,7 @@ fn a_cache_in_normal_use_runs_and_its_evictions_are_reported() {
 }
 
 #[test]
-fn large_transactions_displace_little_of_a_cache() {
+fn live_large_transactions_displace_little_of_a_cache() {
     let Some(redis) = Redis::start(&["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"]) else {
         return;
     };
@@ -194,7 +194,7 @@ fn large_transactions_displace_little_of_a_cache() {
 }
 
 #[test]
-fn a_cache_is_not_driven_to_its_last_evictable_key() {
+fn live_a_cache_is_not_driven_to_its_last_evictable_key() {
     let Some(redis) = Redis::start(&["--maxmemory", "8mb", "--maxmemory-policy", "volatile-lru"]) else {
         return;
     };
@@ -213,7 +213,7 @@ fn a_cache_is_not_driven_to_its_last_evictable_key() {
 }
 
 #[test]
-fn the_verdict_follows_from_the_recorded_facts() {
+fn live_the_verdict_follows_from_the_recorded_facts() {
     let Some(etcd) = Etcd::start(SYSTEM, &[]) else { return };
     let dir = TestDir::new();
     let ended =

@@ -32,7 +32,7 @@ fn claim(dir: &TestDir) -> Json {
 }
 
 #[test]
-fn every_workload_passes_on_all_shards_and_leaves_no_key() {
+fn live_every_workload_passes_on_all_shards_and_leaves_no_key() {
     let Some(nodes) = cluster(3) else { return };
     let workloads = "register,counter,set,queue --opt settle=0,append,rw-register,long-fork,write-skew,bank,monotonic,\
                      unique-ids,kafka,lock,locks";
@@ -48,7 +48,7 @@ fn every_workload_passes_on_all_shards_and_leaves_no_key() {
 }
 
 #[test]
-fn any_erased_shard_is_a_loss_also_in_a_later_check() {
+fn live_any_erased_shard_is_a_loss_also_in_a_later_check() {
     let Some(nodes) = cluster(3) else { return };
     for (node, workload) in nodes.iter().zip(["set", "append", "counter"]) {
         let (run, dir) = start(&nodes[0], &format!("-w {workload} {LOAD} --op-timeout 20s"));
@@ -59,7 +59,7 @@ fn any_erased_shard_is_a_loss_also_in_a_later_check() {
 }
 
 #[test]
-fn a_shard_that_takes_no_change_has_an_outage_and_has_not_recovered() {
+fn live_a_shard_that_takes_no_change_has_an_outage_and_has_not_recovered() {
     let Some(nodes) = cluster(2) else { return };
     for (flags, code) in [("--max-outage 1s", 1), ("", 3)] {
         let (mut run, _dir) = start(&nodes[0], &format!("-w counter {LOAD} {flags}").replace("400", "150"));
@@ -73,7 +73,7 @@ fn a_shard_that_takes_no_change_has_an_outage_and_has_not_recovered() {
 }
 
 #[test]
-fn a_shard_that_joins_during_the_run_gets_data() {
+fn live_a_shard_that_joins_during_the_run_gets_data() {
     let Some((nodes, new)) = cluster(2).zip(Redis::start(&["--cluster-enabled", "yes"])) else { return };
     let (run, _dir) = start(&nodes[0], "-w bank -t 10m -r 50 --op-timeout 20s");
     nodes.iter().for_each(|node| drop(new.request(&format!("cluster meet 127.0.0.1 {}", node.port.number))));
@@ -90,7 +90,7 @@ fn a_shard_that_joins_during_the_run_gets_data() {
 }
 
 #[test]
-fn a_prefix_with_a_hash_tag_claims_only_its_shard() {
+fn live_a_prefix_with_a_hash_tag_claims_only_its_shard() {
     let Some(nodes) = cluster(2) else { return };
     let (run, dir) =
         start(&nodes[0], "-w set --opt prefix={b} -t 100ms --min-operations 200 -r 200 --op-timeout 20s");
@@ -100,7 +100,7 @@ fn a_prefix_with_a_hash_tag_claims_only_its_shard() {
 }
 
 #[test]
-fn a_user_whom_one_shard_refuses_is_bad_input() {
+fn live_a_user_whom_one_shard_refuses_is_bad_input() {
     let Some(nodes) = cluster(3) else { return };
     for (node, keys) in nodes.iter().zip(["*", "*", "app:*"]) {
         node.request(&format!("acl setuser app on >pw ~{keys} +@all"));
@@ -111,7 +111,7 @@ fn a_user_whom_one_shard_refuses_is_bad_input() {
 }
 
 #[test]
-fn a_shard_that_grants_no_lock_any_more_has_not_recovered() {
+fn live_a_shard_that_grants_no_lock_any_more_has_not_recovered() {
     let Some(nodes) = cluster(3) else { return };
     let (run, _dir) = start(
         &nodes[0],

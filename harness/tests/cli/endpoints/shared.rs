@@ -34,7 +34,7 @@ pub(super) fn command_stats(redis: &Redis, fields: &[&str], is_counted: impl Fn(
 }
 
 #[test]
-fn rate_holds_in_every_phase() {
+fn live_rate_holds_in_every_phase() {
     let Some(redis) = Redis::start(&[]) else { return };
     for workload in ["register", "queue --opt settle=0"] {
         let dir = TestDir::new();
@@ -55,7 +55,7 @@ fn rate_holds_in_every_phase() {
 }
 
 #[test]
-fn waiting_clients_leave_a_share_of_the_rate_to_the_lock_holder() {
+fn live_waiting_clients_leave_a_share_of_the_rate_to_the_lock_holder() {
     let Some(redis) = Redis::start(&[]) else { return };
     let dir = TestDir::new();
     let args = "-w lock -c 2000 --rate 20 --opt stall-one-in=0 --opt crash-one-in=0";
@@ -66,7 +66,7 @@ fn waiting_clients_leave_a_share_of_the_rate_to_the_lock_holder() {
 }
 
 #[test]
-fn a_refusing_server_gets_ten_requests_per_second_and_client() {
+fn live_a_refusing_server_gets_ten_requests_per_second_and_client() {
     const CLIENTS: f64 = 10.0;
     let cases: [(&str, &str, &[&str]); 5] = [
         ("redis", "append", &["acl setuser sg -multi -lrange -rpush"]),
@@ -106,7 +106,7 @@ fn a_refusing_server_gets_ten_requests_per_second_and_client() {
 }
 
 #[test]
-fn an_evicted_key_is_not_a_violation_but_a_deleted_one_is() {
+fn live_an_evicted_key_is_not_a_violation_but_a_deleted_one_is() {
     let evict = ["config set maxmemory 1", "ping", "config set maxmemory 100mb"];
     for (requests, code) in [(&evict[..], 2), (&["flushall"], 1)] {
         let Some(redis) = Redis::start(&["--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru"]) else {
@@ -135,7 +135,7 @@ fn an_evicted_key_is_not_a_violation_but_a_deleted_one_is() {
 }
 
 #[test]
-fn renamed_and_forbidden_commands_are_announced() {
+fn live_renamed_and_forbidden_commands_are_announced() {
     for (renamed, rules, workload, expected) in [
         ("SCAN KEYS ROLE CONFIG", "+@all", "register", ""),
         ("DEL", "+@all", "append", ""),
@@ -206,7 +206,7 @@ fn assert_documented_acl_suffices(servers: &[Redis], database: u32) {
 }
 
 #[test]
-fn the_documented_acl_suffices() {
+fn live_the_documented_acl_suffices() {
     let Some(servers) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     assert_documented_acl_suffices(&servers, 3);
 }

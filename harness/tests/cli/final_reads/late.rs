@@ -80,19 +80,19 @@ fn expect(fields: &str, args: &str, code: i32, texts: &[&str]) -> Option<Json> {
 }
 
 #[test]
-fn a_backlog_is_read_beyond_the_recovery_limit() {
+fn live_a_backlog_is_read_beyond_the_recovery_limit() {
     expect("", "--opt mode=lags --recovery-limit 1500ms", 0, &[]);
 }
 
 #[test]
-fn a_loss_behind_a_backlog_is_invalid_and_names_the_wait() {
+fn live_a_loss_behind_a_backlog_is_invalid_and_names_the_wait() {
     let args = "--opt mode=lags+loses --recovery-limit 1500ms";
     let Some(results) = expect("", args, 1, &["arrives later", "--recovery-limit"]) else { return };
     assert_eq!(results["checkers"]["set-full"]["details"]["lost_count"], 1);
 }
 
 #[test]
-fn progress_at_the_bound_is_unknown_but_excuses_no_other_violation() {
+fn live_progress_at_the_bound_is_unknown_but_excuses_no_other_violation() {
     expect("", "--opt mode=crawls --recovery-limit 200ms", 2, &["still catching up", "--recovery-limit"]);
     let Some(results) = expect("", "--opt mode=crawls+invents --recovery-limit 200ms", 1, &[]) else {
         return;
@@ -101,19 +101,19 @@ fn progress_at_the_bound_is_unknown_but_excuses_no_other_violation() {
 }
 
 #[test]
-fn nothing_is_proven_lost_while_a_process_is_down() {
+fn live_nothing_is_proven_lost_while_a_process_is_down() {
     expect("", "--opt mode=loses+crashes --recovery-limit 4s", 2, &["may hold it is down on n1"]);
 }
 
 #[test]
-fn a_target_states_its_redelivery_time() {
+fn live_a_target_states_its_redelivery_time() {
     let args = "-w queue --opt mode=holds --recovery-limit 500ms";
     expect("", args, 1, &["arrives later", "redelivers_within"]);
     expect("redelivers_within = 60", args, 0, &[]);
 }
 
 #[test]
-fn a_queue_that_stops_delivering_has_not_recovered_and_is_not_accused_of_a_loss() {
+fn live_a_queue_that_stops_delivering_has_not_recovered_and_is_not_accused_of_a_loss() {
     for promise in ["at-most-once", "at-least-once"] {
         let args = format!("-w queue --opt mode=stalls --opt promise={promise} --recovery-limit 500ms");
         expect("", &args, 3, &["Delivery stopped"]);
@@ -122,7 +122,7 @@ fn a_queue_that_stops_delivering_has_not_recovered_and_is_not_accused_of_a_loss(
 }
 
 #[test]
-fn a_timeout_without_a_fault_is_a_warning_and_on_request_a_violation() {
+fn live_a_timeout_without_a_fault_is_a_warning_and_on_request_a_violation() {
     let args = "-w unique-ids --op-timeout 2s";
     expect("", args, 0, &["timed out without a fault", "--fail-on-timeout"]);
     expect("", &format!("{args} --fail-on-timeout without-fault"), 1, &["Operation hung"]);

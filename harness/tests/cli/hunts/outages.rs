@@ -30,7 +30,7 @@ fn assert_one_outage(hunt: &Json) {
 }
 
 #[test]
-fn a_hang_that_never_recurs_fails_the_hunt_and_its_merge() {
+fn live_a_hang_that_never_recurs_fails_the_hunt_and_its_merge() {
     let dir = project();
     let hunt = hunt(&dir, "hangs", KILLS).with_code(1).json();
     assert_one_outage(&hunt);
@@ -42,7 +42,7 @@ fn a_hang_that_never_recurs_fails_the_hunt_and_its_merge() {
 }
 
 #[test]
-fn a_system_that_works_again_in_the_longer_wait_has_no_finding() {
+fn live_a_system_that_works_again_in_the_longer_wait_has_no_finding() {
     let dir = project();
     let hunt = hunt(&dir, "slow", KILLS).without_violation().json();
     assert!(fingerprints(&hunt).is_empty() && hunt["late"].as_u64() >= Some(1), "{hunt:#}");

@@ -54,7 +54,7 @@ fn assert_says(ended: &Ended, text: &str) {
 }
 
 #[test]
-fn an_excused_exit_and_excused_errors_stay_in_the_results_and_are_counted() {
+fn live_an_excused_exit_and_excused_errors_stay_in_the_results_and_are_counted() {
     let project = supervised();
     let ended =
         project.execute(&format!("run {FLAGS} --opt behavior=recycles,complains,ignored-panic")).with_code(0);
@@ -71,7 +71,7 @@ fn an_excused_exit_and_excused_errors_stay_in_the_results_and_are_counted() {
 }
 
 #[test]
-fn a_panic_that_is_made_fatal_is_not_fixed() {
+fn live_a_panic_that_is_made_fatal_is_not_fixed() {
     let project = supervised();
     let run = format!("{FLAGS} --opt behavior=fatal-panic");
     let ended = project.execute(&format!("run {run} --fail-on-log-errors")).with_code(1);
@@ -84,7 +84,7 @@ fn a_panic_that_is_made_fatal_is_not_fixed() {
 }
 
 #[test]
-fn a_worker_may_crash_on_a_lost_connection_but_not_on_a_mistake_in_its_handler() {
+fn live_a_worker_may_crash_on_a_lost_connection_but_not_on_a_mistake_in_its_handler() {
     for (handler, code, said) in [
         ("raise", 0, "on a connection error while a dependency was unavailable"),
         ("sys.exit('the store is down')", 0, "VALID"),

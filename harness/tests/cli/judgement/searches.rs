@@ -22,7 +22,7 @@ fn an_error_in_a_log_fails_on_request_and_outlives_the_log() {
 }
 
 #[test]
-fn an_orderly_exit_does_not_account_for_an_earlier_race() {
+fn live_an_orderly_exit_does_not_account_for_an_earlier_race() {
     let results =
         Project::new().execute(&format!("run {REAL} --opt behavior=races,quits --json")).with_code(2).json();
     assert_eq!(each(&results["failures"], "kind"), ["server-crash", "log-error"]);
@@ -64,7 +64,7 @@ fn an_outage_that_a_short_timeout_causes_does_not_count() {
 }
 
 #[test]
-fn a_hunt_does_not_pass_without_a_class_that_the_machine_lacks() {
+fn live_a_hunt_does_not_pass_without_a_class_that_the_machine_lacks() {
     let project = Project::new();
     project.0.file(
         "real.toml",

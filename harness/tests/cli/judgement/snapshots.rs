@@ -78,7 +78,7 @@ fn outputs(base: &str, option: &str) -> String {
 }
 
 #[test]
-fn every_kind_of_failure_reads_as_in_its_snapshot() {
+fn live_every_kind_of_failure_reads_as_in_its_snapshot() {
     let differing = FailureKind::ALL.iter().filter(|kind| {
         let (base, option) = flags(**kind);
         std::panic::catch_unwind(|| insta::assert_snapshot!(kind.name(), outputs(base, option), option))
@@ -93,7 +93,7 @@ fn each_finding_of_a_run_has_its_own_account() {
 }
 
 #[test]
-fn the_issue_of_a_power_failure_names_the_files_and_works_in_another_place() {
+fn live_the_issue_of_a_power_failure_names_the_files_and_works_in_another_place() {
     if lacks_fuse() {
         return;
     }

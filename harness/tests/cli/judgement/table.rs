@@ -241,7 +241,7 @@ fn hold(rows: Vec<Row>) {
 }
 
 #[test]
-fn a_sample_of_the_table_holds_under_a_restart_policy_as_a_role_and_in_rare_runs() {
+fn live_a_sample_of_the_table_holds_under_a_restart_policy_as_a_role_and_in_rare_runs() {
     let sample: Vec<Row> =
         rows().into_iter().filter(|row| SAMPLE.contains(&(row.behavior, row.setting))).collect();
     assert_eq!(sample.len(), SAMPLE.len());

@@ -33,7 +33,7 @@ fn check(workload: &str, flags: &str, cases: &[(&str, i32, &str)]) {
 }
 
 #[test]
-fn echo_needs_every_answer() {
+fn live_echo_needs_every_answer() {
     let Some(dir) = test_dir() else { return };
     dir.file("nodes", "a\r\n\r\nb\n");
     let flags = "-w echo --rate 200 --time-limit 0.2 --nodes-file nodes --username u --password p";
@@ -45,12 +45,12 @@ fn echo_needs_every_answer() {
 }
 
 #[test]
-fn unique_ids_must_differ() {
+fn live_unique_ids_must_differ() {
     check("unique-ids", "", &[("", 0, ""), ("wraps", 1, "")]);
 }
 
 #[test]
-fn broadcast_must_keep_every_message() {
+fn live_broadcast_must_keep_every_message() {
     check(
         "broadcast",
         " --opt settle=0",
@@ -64,29 +64,29 @@ fn broadcast_must_keep_every_message() {
 }
 
 #[test]
-fn g_set_must_keep_every_element() {
+fn live_g_set_must_keep_every_element() {
     check("g-set", " --opt settle=0", &[("", 0, ""), ("forgets", 1, "")]);
 }
 
 #[test]
-fn counters_must_reach_their_sums() {
+fn live_counters_must_reach_their_sums() {
     check("g-counter", " --opt settle=0", &[("", 0, ""), ("forgets", 1, "")]);
     check("pn-counter", " --opt settle=0", &[("", 0, ""), ("miscounts", 1, "")]);
 }
 
 #[test]
-fn lin_kv_tries_zero_and_missing_keys() {
+fn live_lin_kv_tries_zero_and_missing_keys() {
     check("lin-kv", "", &[("", 0, ""), ("upserts", 1, "cas"), ("skips-zero", 1, "write")]);
 }
 
 #[test]
-fn a_false_mismatch_is_a_violation_on_request() {
+fn live_a_false_mismatch_is_a_violation_on_request() {
     check("lin-kv", " --opt mismatches=true", &[("", 0, ""), ("never-swaps", 1, "failed `cas`")]);
     check("lin-kv", "", &[("never-swaps", 2, "no `cas` succeeded; Maelstrom rejects")]);
 }
 
 #[test]
-fn kafka_polls_several_logs_and_needs_its_commits() {
+fn live_kafka_polls_several_logs_and_needs_its_commits() {
     check(
         "kafka",
         " --opt settle=0",
@@ -104,7 +104,7 @@ fn kafka_polls_several_logs_and_needs_its_commits() {
 }
 
 #[test]
-fn transactions_must_see_their_own_writes_where_elle_says_so() {
+fn live_transactions_must_see_their_own_writes_where_elle_says_so() {
     for workload in ["txn-list-append", "txn-rw-register"] {
         check(workload, "", &[("", 0, ""), ("misses-own-writes", 1, "contradicted its own")]);
     }
@@ -118,7 +118,7 @@ fn transactions_must_see_their_own_writes_where_elle_says_so() {
 }
 
 #[test]
-fn a_misdirected_reply_is_quoted() {
+fn live_a_misdirected_reply_is_quoted() {
     check(
         "echo",
         "",
@@ -127,7 +127,7 @@ fn a_misdirected_reply_is_quoted() {
 }
 
 #[test]
-fn a_slow_node_that_writes_its_newlines_apart_passes_with_a_warning_about_the_rate() {
+fn live_a_slow_node_that_writes_its_newlines_apart_passes_with_a_warning_about_the_rate() {
     let Some(dir) = test_dir() else { return };
     let flags = "-w echo --node-count 1 --concurrency 2 --rate 100 --time-limit 3";
     let ended = test(&dir, flags, &[QUIRKS, "echo", "late-newline"]).with_code(0);
@@ -135,7 +135,7 @@ fn a_slow_node_that_writes_its_newlines_apart_passes_with_a_warning_about_the_ra
 }
 
 #[test]
-fn a_sandbox_that_fails_half_way_is_left_out() {
+fn live_a_sandbox_that_fails_half_way_is_left_out() {
     let Some(dir) = test_dir() else { return };
     // Without capabilities, root can create a user namespace, but cannot map itself into it.
     let restricted = |program: &str| {
@@ -156,7 +156,7 @@ fn a_sandbox_that_fails_half_way_is_left_out() {
 }
 
 #[test]
-fn the_current_run_ends_when_a_series_is_killed() {
+fn live_the_current_run_ends_when_a_series_is_killed() {
     let Some(dir) = test_dir() else { return };
     let words = "maelstrom test -w echo --node-count 1 --test-count 3 --time-limit 600 --bin python3";
     let mut command = stormglass(words.split(' '));

@@ -66,7 +66,7 @@ fn unwrapped(ended: &Ended) -> String {
 }
 
 #[test]
-fn a_violation_and_an_assertion_without_a_fault_are_invalid_with_their_place() {
+fn live_a_violation_and_an_assertion_without_a_fault_are_invalid_with_their_place() {
     let Some(shop) = Shop::new() else { return };
     for (rule, source, fingerprint) in [
         ("violation", "of order", "assertion: the stock is -# in client.py"),
@@ -90,7 +90,7 @@ fn a_violation_and_an_assertion_without_a_fault_are_invalid_with_their_place() {
 }
 
 #[test]
-fn an_operation_that_fails_an_assertion_after_its_effect_causes_no_anomaly() {
+fn live_an_operation_that_fails_an_assertion_after_its_effect_causes_no_anomaly() {
     let Some(shop) = Shop::new() else { return };
     shop.execute(&format!("run {LOAD} -f none --opt rule=assertion")).with_code(1);
     assert_eq!(shop.failure()["kind"], "assertion");
@@ -98,7 +98,7 @@ fn an_operation_that_fails_an_assertion_after_its_effect_causes_no_anomaly() {
 }
 
 #[test]
-fn an_assertion_in_the_setup_is_invalid() {
+fn live_an_assertion_in_the_setup_is_invalid() {
     let Some(shop) = Shop::new() else { return };
     fs::write(shop.path.join("seeded.toml"), "extends = 'set'\nsetup = [{ f = 'add', value = 1000000 }]")
         .unwrap();
@@ -108,7 +108,7 @@ fn an_assertion_in_the_setup_is_invalid() {
 }
 
 #[test]
-fn a_fault_excuses_a_plain_assertion_but_no_violation() {
+fn live_a_fault_excuses_a_plain_assertion_but_no_violation() {
     let Some(shop) = Shop::new() else { return };
     let ended = shop.execute(&format!("run {LOAD} --schedule kill.json")).without_violation();
     assert_eq!(shop.results()["failures"], json!([]));
@@ -121,7 +121,7 @@ fn a_fault_excuses_a_plain_assertion_but_no_violation() {
 }
 
 #[test]
-fn suites_and_hunts_repeat_the_warning_of_an_excused_assertion_and_keep_its_run() {
+fn live_suites_and_hunts_repeat_the_warning_of_an_excused_assertion_and_keep_its_run() {
     let Some(shop) = Shop::new() else { return };
     let suite =
         format!("title = 't'\n[[case]]\nname = 'c'\nrun = '{LOAD} --schedule kill.json'\nexpect = 'valid'");
@@ -138,7 +138,7 @@ fn suites_and_hunts_repeat_the_warning_of_an_excused_assertion_and_keep_its_run(
 }
 
 #[test]
-fn a_rejection_that_does_not_come_is_a_failed_assertion_in_node() {
+fn live_a_rejection_that_does_not_come_is_a_failed_assertion_in_node() {
     let Some(dir) = (have("python3") && have("node")).then(TestDir::new) else { return };
     let path = project(&dir, "node");
     let client = "import assert from 'node:assert';
@@ -153,7 +153,7 @@ fn a_rejection_that_does_not_come_is_a_failed_assertion_in_node() {
 }
 
 #[test]
-fn a_flood_of_long_messages_leaves_a_small_record_without_secrets() {
+fn live_a_flood_of_long_messages_leaves_a_small_record_without_secrets() {
     let Some(shop) = Shop::new() else { return };
     let ended = shop.execute(&format!("run {LOAD} -f none --opt rule=flood")).with_code(1);
     assert!(ended.stdout.len() < 5_000 && !ended.stdout.contains('\u{1b}'), "{}", ended.stdout);
@@ -165,7 +165,7 @@ fn a_flood_of_long_messages_leaves_a_small_record_without_secrets() {
 }
 
 #[test]
-fn suites_hunts_and_confirm_name_the_rule() {
+fn live_suites_hunts_and_confirm_name_the_rule() {
     let Some(shop) = Shop::new() else { return };
     let run = format!("{LOAD} -f none --opt rule=violation");
     let place = format!("client.py:{}", line_of(CLIENT, "of order"));
@@ -192,7 +192,7 @@ fn suites_hunts_and_confirm_name_the_rule() {
 }
 
 #[test]
-fn try_fails_for_a_broken_rule_and_warns_of_an_assertion_under_a_fault() {
+fn live_try_fails_for_a_broken_rule_and_warns_of_an_assertion_under_a_fault() {
     let Some(shop) = Shop::new() else { return };
     let levels = |ended: Ended, name: &str| -> Vec<Json> {
         let tests = ended.json()["tests"].take();
@@ -206,7 +206,7 @@ fn try_fails_for_a_broken_rule_and_warns_of_an_assertion_under_a_fault() {
 }
 
 #[test]
-fn a_job_function_can_break_a_rule() {
+fn live_a_job_function_can_break_a_rule() {
     if !(have("python3") && have("redis-server")) {
         return;
     }

@@ -13,7 +13,7 @@ fn failure(outcome: &Outcome) -> String {
 }
 
 #[test]
-fn the_crate_passes_only_a_valid_run() {
+fn live_the_crate_passes_only_a_valid_run() {
     if !have("python3") {
         return;
     }

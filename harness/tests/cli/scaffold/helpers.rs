@@ -279,7 +279,7 @@ fn check(language: &str, file: &str, line: &str, more_cases: &str) {
 }
 
 #[test]
-fn python_classifies_every_outcome() {
+fn live_python_classifies_every_outcome() {
     if have("python3") {
         // This method lacks an `await`.
         check("python", "client.py", "python3 client.py", "enqueue 1 mistake replaced");
@@ -287,7 +287,7 @@ fn python_classifies_every_outcome() {
 }
 
 #[test]
-fn node_classifies_every_outcome() {
+fn live_node_classifies_every_outcome() {
     if have("node") {
         let cases = "read [\"undefined\",null] mistake replaced\n read [\"nan\",null] mistake replaced";
         check("node", "client.mjs", "node client.mjs", cases);

@@ -34,7 +34,7 @@ fn check(language: &str, edits: &Edits) {
 }
 
 #[test]
-fn a_python_object_is_kept_and_must_reconnect() {
+fn live_a_python_object_is_kept_and_must_reconnect() {
     let edits = Edits {
         file: "client.py",
         mark: ["[self._dial()]", r#"[self._dial()]; print("a new object")"#],
@@ -46,7 +46,7 @@ fn a_python_object_is_kept_and_must_reconnect() {
 }
 
 #[test]
-fn a_node_object_is_kept_and_must_reconnect() {
+fn live_a_node_object_is_kept_and_must_reconnect() {
     let edits = Edits {
         file: "client.mjs",
         mark: ["push(await this.#dial());", r#"push(await this.#dial()); console.log("a new object");"#],

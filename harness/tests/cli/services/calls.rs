@@ -33,7 +33,7 @@ fn project() -> Option<TestDir> {
 }
 
 #[test]
-fn only_the_lost_answer_in_the_middle_of_a_pipeline_loses_an_order() {
+fn live_only_the_lost_answer_in_the_middle_of_a_pipeline_loses_an_order() {
     for (system, moment) in [
         ("service.toml", "before api-1 got the answer to `SETNX` from db-1"),
         (
@@ -52,7 +52,7 @@ fn only_the_lost_answer_in_the_middle_of_a_pipeline_loses_an_order() {
 }
 
 #[test]
-fn a_correct_service_survives_each_fault_at_a_call() {
+fn live_a_correct_service_survives_each_fault_at_a_call() {
     let Some(dir) = project() else { return };
     let on = |class, node| json!({"class": class, "aim": "one", "nodes": [node]});
     let network = |kind, conditions| json!({"class": "network", "kind": kind, "aim": "one", "nodes": ["api-1"], "conditions": conditions});
@@ -77,7 +77,7 @@ fn a_correct_service_survives_each_fault_at_a_call() {
 }
 
 #[test]
-fn a_client_that_is_killed_before_its_call_sends_nothing() {
+fn live_a_client_that_is_killed_before_its_call_sends_nothing() {
     let Some(dir) = project() else { return };
     let faults = "--faults kill@clients --when 'before:call(SADD)'";
     run(&dir, &format!("redis -n 1 --client 'python3 orders.py none' {LOAD} {faults}")).without_violation();

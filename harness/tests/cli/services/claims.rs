@@ -57,7 +57,7 @@ fn library(flaw: &str, flags: &str) -> Option<(TestDir, Ended)> {
 }
 
 #[test]
-fn an_api_node_that_refuses_changes_beside_its_peer_has_not_recovered() {
+fn live_an_api_node_that_refuses_changes_beside_its_peer_has_not_recovered() {
     let Some((dir, ended)) = api("one-node", SHORT_LIMIT) else { return };
     assert_says(&ended.with_code(3), "changes at api-2 keep failing");
     let claims = dir.json("results.json")["claims"].clone();
@@ -68,13 +68,13 @@ fn an_api_node_that_refuses_changes_beside_its_peer_has_not_recovered() {
 }
 
 #[test]
-fn a_pool_that_stays_half_broken_has_not_recovered() {
+fn live_a_pool_that_stays_half_broken_has_not_recovered() {
     let Some((_dir, ended)) = api("pool", SHORT_LIMIT) else { return };
     assert_says(&ended.with_code(3), "before the faults");
 }
 
 #[test]
-fn rare_reads_that_mostly_fail_are_asked_for_and_have_their_own_fingerprint() {
+fn live_rare_reads_that_mostly_fail_are_asked_for_and_have_their_own_fingerprint() {
     let Some((dir, ended)) = api("reads", SHORT_LIMIT) else { return };
     assert_says(&ended.with_code(3), "keep failing");
     let fingerprint = &dir.json("results.json")["failures"][0]["fingerprint"];
@@ -82,7 +82,7 @@ fn rare_reads_that_mostly_fail_are_asked_for_and_have_their_own_fingerprint() {
 }
 
 #[test]
-fn a_crash_under_the_servers_own_supervisor_is_a_crash() {
+fn live_a_crash_under_the_servers_own_supervisor_is_a_crash() {
     let Some(dir) = project("db-1") else { return };
     let ended =
         run(&dir, "target.toml --opt flaw=child --faults none -t 500ms -r 100 -c 2 --min-operations 40");
@@ -93,7 +93,7 @@ fn a_crash_under_the_servers_own_supervisor_is_a_crash() {
 }
 
 #[test]
-fn an_old_session_does_not_cover_for_a_broken_login_but_a_new_one_may_be_throttled() {
+fn live_an_old_session_does_not_cover_for_a_broken_login_but_a_new_one_may_be_throttled() {
     for (flaw, limit, code, text) in
         [("login", SHORT_LIMIT, 3, "fails: at api-2"), ("none", "", 0, "api-2 refused a new login")]
     {
@@ -108,7 +108,7 @@ fn an_old_session_does_not_cover_for_a_broken_login_but_a_new_one_may_be_throttl
 }
 
 #[test]
-fn a_second_login_that_never_works_proves_nothing() {
+fn live_a_second_login_that_never_works_proves_nothing() {
     let Some(dir) = project("db-1") else { return };
     dir.file("target.toml", &format!("{}login = {{ post = '/login' }}", TARGET.replace("count = 2", "")));
     let ended = run(&dir, "target.toml --opt flaw=one-time-code --schedule kill.json -t 4s -r 30 -c 2");
@@ -116,7 +116,7 @@ fn a_second_login_that_never_works_proves_nothing() {
 }
 
 #[test]
-fn steady_errors_and_a_standby_that_takes_over_pass() {
+fn live_steady_errors_and_a_standby_that_takes_over_pass() {
     for flaw in ["steady-errors", "standby"] {
         let Some((_dir, ended)) = api(flaw, "") else { return };
         let _ = ended.with_code(0);
@@ -124,7 +124,7 @@ fn steady_errors_and_a_standby_that_takes_over_pass() {
 }
 
 #[test]
-fn a_client_logs_in_again_when_its_session_has_ended() {
+fn live_a_client_logs_in_again_when_its_session_has_ended() {
     for (status, setting) in [(403, ""), (302, ""), (400, "logged_out = \"'log in' in text\"")] {
         let Some(dir) = project("api-1") else { return };
         let target = TARGET.replace("count = 2", "");
@@ -135,7 +135,7 @@ fn a_client_logs_in_again_when_its_session_has_ended() {
 }
 
 #[test]
-fn a_client_program_may_exit_on_a_lost_connection_but_must_not_crash() {
+fn live_a_client_program_may_exit_on_a_lost_connection_but_must_not_crash() {
     let Some((dir, ended)) = library("crashes", "") else { return };
     assert_says(&ended.with_code(2), "the client program crashed");
     let fingerprint = &dir.json("results.json")["failures"][0]["fingerprint"];
@@ -145,7 +145,7 @@ fn a_client_program_may_exit_on_a_lost_connection_but_must_not_crash() {
 }
 
 #[test]
-fn the_steady_client_has_library_objects_of_its_own() {
+fn live_the_steady_client_has_library_objects_of_its_own() {
     let Some((dir, ended)) = library("none", "--max-outage 1m") else { return };
     let _ = ended.with_code(0);
     let is_steady = |event: &&serde_json::Value| event["process"].as_u64() >= Some(1_000_000_000);
@@ -153,14 +153,14 @@ fn the_steady_client_has_library_objects_of_its_own() {
 }
 
 #[test]
-fn a_call_that_never_returns_fails_the_run() {
+fn live_a_call_that_never_returns_fails_the_run() {
     let Some((dir, ended)) = library("forgets", SHORT_LIMIT) else { return };
     assert_says(&ended.with_code(3), "1 call of the client library never returned");
     assert_eq!(dir.json("results.json")["failures"][0]["fingerprint"], "not-recovered: a call never returns");
 }
 
 #[test]
-fn an_assertion_is_excused_only_if_it_stops_failing() {
+fn live_an_assertion_is_excused_only_if_it_stops_failing() {
     let Some((_dir, ended)) = library("asserts-for-ever", SHORT_LIMIT) else { return };
     assert_says(&ended.with_code(1), "the order was free");
     let Some((_dir, ended)) = library("asserts-in-fault", "") else { return };
@@ -168,7 +168,7 @@ fn an_assertion_is_excused_only_if_it_stops_failing() {
 }
 
 #[test]
-fn errors_that_end_at_a_lower_rate_are_no_accusation() {
+fn live_errors_that_end_at_a_lower_rate_are_no_accusation() {
     let Some(dir) = project("db-1") else { return };
     dir.file("target.toml", &TARGET.replace("count = 2", ""));
     let ended = run(
@@ -179,7 +179,7 @@ fn errors_that_end_at_a_lower_rate_are_no_accusation() {
 }
 
 #[test]
-fn requests_that_hang_while_new_ones_are_served_are_no_long_outage() {
+fn live_requests_that_hang_while_new_ones_are_served_are_no_long_outage() {
     let Some(dir) = project("db-1") else { return };
     dir.file("target.toml", &TARGET.replace("count = 2", ""));
     let load = "--faults none -t 2s -r 100 -c 2 --min-operations 200 --op-timeout 30s --max-outage 8s";
@@ -187,7 +187,7 @@ fn requests_that_hang_while_new_ones_are_served_are_no_long_outage() {
 }
 
 #[test]
-fn a_worker_that_has_died_of_a_segfault_has_crashed_although_its_supervisor_names_no_signal() {
+fn live_a_worker_that_has_died_of_a_segfault_has_crashed_although_its_supervisor_names_no_signal() {
     for (flaw, code) in [("worker", 2), ("recycles", 0), ("converter", 0)] {
         let Some(dir) = project("db-1") else { return };
         let load = "--faults none -t 500ms -r 100 -c 2 --min-operations 40 --op-timeout 30s";

@@ -59,7 +59,7 @@ fn resender() -> Option<TestDir> {
 }
 
 #[test]
-fn client_that_resends_after_a_reset_doubles_an_increment() {
+fn live_client_that_resends_after_a_reset_doubles_an_increment() {
     let Some(dir) = resender() else { return };
     let line = |tries| {
         format!("redis -n 1 --client 'python3 resender.py {tries} client' --faults network:reset=50% {LOAD}")
@@ -69,7 +69,7 @@ fn client_that_resends_after_a_reset_doubles_an_increment() {
 }
 
 #[test]
-fn role_that_resends_after_a_reset_doubles_an_increment() {
+fn live_role_that_resends_after_a_reset_doubles_an_increment() {
     let Some(dir) = resender() else { return };
     let service = "options.tries = 1
         workloads = ['counter']
@@ -85,7 +85,7 @@ fn role_that_resends_after_a_reset_doubles_an_increment() {
 }
 
 #[test]
-fn each_connection_fault_takes_effect_between_roles_and_heals() {
+fn live_each_connection_fault_takes_effect_between_roles_and_heals() {
     let Some(dir) = resender() else { return };
     let service = "workloads = ['counter']
         client = { role = 'api', protocol = 'json-lines', command = ['python3', 'resender.py', '1', 'client'] }

@@ -21,7 +21,7 @@ fn results(outcome: &Json) -> Json {
 }
 
 #[test]
-fn a_fault_holds_exactly_the_requests_on_its_links_until_it_is_healed() {
+fn live_a_fault_holds_exactly_the_requests_on_its_links_until_it_is_healed() {
     let Some(dir) = dir_with_redis() else { return };
     dir.file("service.toml", SERVICE);
     let mut driver = Driver::in_test(&dir, "service.toml");
@@ -47,7 +47,7 @@ fn a_fault_holds_exactly_the_requests_on_its_links_until_it_is_healed() {
 }
 
 #[test]
-fn a_passed_test_claims_no_consistency_and_leaves_no_run() {
+fn live_a_passed_test_claims_no_consistency_and_leaves_no_run() {
     let Some(dir) = dir_with_redis() else { return };
     let mut driver = Driver::in_test(&dir, "redis");
     let address = driver.result(json!({"op": "address"}))["address"].as_str().unwrap().parse().unwrap();
@@ -59,7 +59,7 @@ fn a_passed_test_claims_no_consistency_and_leaves_no_run() {
 }
 
 #[test]
-fn a_fault_that_tests_nothing_is_an_error() {
+fn live_a_fault_that_tests_nothing_is_an_error() {
     let Some(dir) = dir_with_redis() else { return };
     let mut driver = Driver::in_test(&dir, "redis");
     let at_call = json!({"op": "inject", "fault": "network:reset", "when": "after:call(INCR)"});
@@ -83,7 +83,7 @@ fn a_fault_that_tests_nothing_is_an_error() {
 }
 
 #[test]
-fn each_test_of_a_shared_run_is_judged_alone() {
+fn live_each_test_of_a_shared_run_is_judged_alone() {
     let Some(dir) = dir_with_redis() else { return };
     let file = dir.file("test_a.py", "def first():\n    assert stock == 1\n");
     let mut driver = Driver::in_test(&dir, "redis");
@@ -116,7 +116,7 @@ fn each_test_of_a_shared_run_is_judged_alone() {
 }
 
 #[test]
-fn a_background_workload_fails_the_test_only_if_data_is_lost() {
+fn live_a_background_workload_fails_the_test_only_if_data_is_lost() {
     let Some(dir) = dir_with_redis() else { return };
     for (fsync, verdict) in [("always", "valid"), ("snapshots", "invalid")] {
         let mut driver = Driver::in_test(&dir, &format!("redis -w set --opt appendfsync={fsync}"));
@@ -131,7 +131,7 @@ fn a_background_workload_fails_the_test_only_if_data_is_lost() {
 }
 
 #[test]
-fn a_run_ends_with_its_input_and_refuses_another_protocol() {
+fn live_a_run_ends_with_its_input_and_refuses_another_protocol() {
     let Some(dir) = dir_with_redis() else { return };
     Driver::spawn(&dir, "redis").assert_refuses(json!({"op": "start", "protocol": 2}), "protocol 1");
     Driver::spawn(&dir, "rediss").assert_refuses(json!({"op": "start", "protocol": 1}), "did you mean");
@@ -142,7 +142,7 @@ fn a_run_ends_with_its_input_and_refuses_another_protocol() {
 }
 
 #[test]
-fn a_workload_does_not_take_the_fault_at_a_call_of_the_test() {
+fn live_a_workload_does_not_take_the_fault_at_a_call_of_the_test() {
     let Some(dir) = dir_with_redis() else { return };
     let mut driver = Driver::in_test(&dir, "redis -w set");
     driver.result(json!({"op": "inject", "fault": "network:reset", "when": "after:call"}));
@@ -153,7 +153,7 @@ fn a_workload_does_not_take_the_fault_at_a_call_of_the_test() {
 }
 
 #[test]
-fn a_healed_fault_excuses_no_exit_after_recovery() {
+fn live_a_healed_fault_excuses_no_exit_after_recovery() {
     let Some(dir) = dir_with_redis() else { return };
     let mut driver = Driver::in_test(&dir, "redis");
     driver.inject("disk:full");
@@ -163,7 +163,7 @@ fn a_healed_fault_excuses_no_exit_after_recovery() {
 }
 
 #[test]
-fn a_fault_that_cannot_be_healed_is_not_blamed_on_the_system() {
+fn live_a_fault_that_cannot_be_healed_is_not_blamed_on_the_system() {
     let Some(dir) = dir_with_redis() else { return };
     let faults = "fault.stuck = { begin = 'touch stuck', seen = 'test -e stuck', end = 'false' }";
     std::fs::write(dir.path().join("faults.toml"), faults).unwrap();

@@ -23,7 +23,7 @@ fn charge_with_retry(driver: &mut Driver, command: &str) -> Json {
 }
 
 #[test]
-fn a_blind_retry_fails_at_its_lost_answer_and_a_safe_one_passes() {
+fn live_a_blind_retry_fails_at_its_lost_answer_and_a_safe_one_passes() {
     let Some(dir) = dir_with_redis() else { return };
     let mut driver = Driver::in_test(&dir, "redis");
     let outcome = charge_with_retry(&mut driver, "INCRBY total 5");
@@ -46,7 +46,7 @@ calls:
 }
 
 #[test]
-fn a_complaint_fails_the_test_unless_it_is_expected() {
+fn live_a_complaint_fails_the_test_unless_it_is_expected() {
     let Some(dir) = dir_with_redis() else { return };
     let mut driver = Driver::in_test(&dir, "redis");
     for (expected, passes) in [(json!([]), false), (json!([0]), true), (Json::Null, true)] {
@@ -60,7 +60,7 @@ fn a_complaint_fails_the_test_unless_it_is_expected() {
 }
 
 #[test]
-fn a_fault_that_nothing_could_notice_is_a_warning() {
+fn live_a_fault_that_nothing_could_notice_is_a_warning() {
     let Some(dir) = dir_with_redis() else { return };
     dir.file("two.toml", "role.cache.target = 'redis'\nrole.db.target = 'redis'\n");
     let mut driver = Driver::in_test(&dir, "two.toml");

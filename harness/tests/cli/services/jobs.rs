@@ -34,7 +34,7 @@ pub fn fix_of_the_guide() -> String {
 }
 
 #[test]
-fn worker_that_takes_a_job_for_good_loses_it_in_a_crash() {
+fn live_worker_that_takes_a_job_for_good_loses_it_in_a_crash() {
     let Some(dir) = project() else { return };
     let ended = run(&dir, &format!("{CRASHES} --recovery-limit 5s")).with_code(1);
     assert_says(&ended, "Acknowledged job was lost, after a crash of worker-");
@@ -42,7 +42,7 @@ fn worker_that_takes_a_job_for_good_loses_it_in_a_crash() {
 }
 
 #[test]
-fn fixed_worker_repeats_the_job_which_only_at_most_once_forbids() {
+fn live_fixed_worker_repeats_the_job_which_only_at_most_once_forbids() {
     let Some(dir) = project() else { return };
     serve_with(&dir, &fix_of_the_guide());
     let ended = run(&dir, CRASHES).with_code(0);
@@ -53,7 +53,7 @@ fn fixed_worker_repeats_the_job_which_only_at_most_once_forbids() {
 }
 
 #[test]
-fn a_client_can_be_killed_although_a_job_preceded_the_load() {
+fn live_a_client_can_be_killed_although_a_job_preceded_the_load() {
     let Some(dir) = project() else { return };
     run(&dir, "mailer/target.toml --faults kill@clients --fault-interval 500ms -t 1s -r 20 -c 2")
         .without_violation();
@@ -61,7 +61,7 @@ fn a_client_can_be_killed_although_a_job_preceded_the_load() {
 }
 
 #[test]
-fn the_calls_of_a_client_that_has_its_address_in_its_command_are_seen() {
+fn live_the_calls_of_a_client_that_has_its_address_in_its_command_are_seen() {
     let Some(dir) = project() else { return };
     let edit = |file: &str, old, new| {
         let text = fs::read_to_string(dir.path().join(file)).unwrap();
@@ -77,7 +77,7 @@ fn the_calls_of_a_client_that_has_its_address_in_its_command_are_seen() {
 }
 
 #[test]
-fn fixed_worker_does_not_take_half_an_answer_for_a_whole_one() {
+fn live_fixed_worker_does_not_take_half_an_answer_for_a_whole_one() {
     let Some(dir) = project() else { return };
     serve_with(&dir, &fix_of_the_guide());
     let faults = "--faults network:close --when 'during:call(worker->: LINDEX)' --fault-interval 500ms";
@@ -85,7 +85,7 @@ fn fixed_worker_does_not_take_half_an_answer_for_a_whole_one() {
 }
 
 #[test]
-fn worker_that_marks_a_job_before_its_work_loses_the_effect() {
+fn live_worker_that_marks_a_job_before_its_work_loses_the_effect() {
     let Some(dir) = project() else { return };
     let marks_first = "def work(job):
     is_first = Broker(sys.argv[1]).call('SETNX', f'done:{job}', 1) == '1'
@@ -100,7 +100,7 @@ fn worker_that_marks_a_job_before_its_work_loses_the_effect() {
 }
 
 #[test]
-fn worker_that_exits_after_a_few_jobs_is_correct() {
+fn live_worker_that_exits_after_a_few_jobs_is_correct() {
     let Some(dir) = project() else { return };
     // Some libraries also replace the standard output before they import the job function.
     let recycles = "def serve(broker, name):
@@ -117,7 +117,7 @@ fn worker_that_exits_after_a_few_jobs_is_correct() {
 }
 
 #[test]
-fn worker_that_never_reconnects_is_stopped_delivery_and_no_loss() {
+fn live_worker_that_never_reconnects_is_stopped_delivery_and_no_loss() {
     let Some(dir) = project() else { return };
     let stalls = "def serve(broker, name):
     try:

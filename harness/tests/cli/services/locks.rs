@@ -14,7 +14,7 @@ with open(__file__) as lock:
 "#;
 
 #[test]
-fn waiters_are_killed_while_a_holder_keeps_the_lock() {
+fn live_waiters_are_killed_while_a_holder_keeps_the_lock() {
     let Some(dir) = dir_with_redis() else { return };
     dir.file("lock.py", FILE_LOCK);
     let options = "--opt hold=1s --opt renew-one-in=0 --opt crash-one-in=5 --op-timeout 30s";
@@ -55,7 +55,7 @@ for request in map(json.loads, sys.stdin):
 "#;
 
 #[test]
-fn a_partition_that_waits_for_the_lock_cuts_off_its_holder() {
+fn live_a_partition_that_waits_for_the_lock_cuts_off_its_holder() {
     let Some(dir) = dir_with_redis() else { return };
     dir.file("lock.py", UNAWARE_HOLDER);
     let step = r#"{"id": 0, "at_ms": 0, "for_ms": 40000, "after": "lock",

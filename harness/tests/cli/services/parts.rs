@@ -48,7 +48,7 @@ fn warnings(dir: &TestDir) -> String {
 }
 
 #[test]
-fn worker_that_hangs_beside_a_working_one_has_not_recovered() {
+fn live_worker_that_hangs_beside_a_working_one_has_not_recovered() {
     let Some(dir) = project() else { return };
     let ended = run_with(&dir, "worker-1-hangs", &format!("{BROKER_KILL} {SHORT_LIMIT}")).with_code(3);
     assert_says(&ended, "The worker on worker-1 did not recover after a kill of broker-1");
@@ -77,14 +77,14 @@ fn stuck_worker_and_broken_limit_fail_a_suite_a_merge_and_a_hunt() {
 }
 
 #[test]
-fn standby_passes_its_test() {
+fn live_standby_passes_its_test() {
     let Some(dir) = project() else { return };
     let ended = run_with(&dir, "standby", &format!("{BROKER_KILL} --recovery-limit 10s")).with_code(0);
     assert_says(&ended, "To see whether worker-2 still worked, the run stopped worker-1");
 }
 
 #[test]
-fn job_that_only_the_test_of_a_standby_frees_is_stuck() {
+fn live_job_that_only_the_test_of_a_standby_frees_is_stuck() {
     let Some(dir) = project() else { return };
     let ended = run_with(&dir, "standby+strands", &format!("{BROKER_KILL} --recovery-limit 6s")).with_code(1);
     assert_says(&ended, "only after the run had stopped worker-1 for a test");
@@ -92,14 +92,14 @@ fn job_that_only_the_test_of_a_standby_frees_is_stuck() {
 }
 
 #[test]
-fn worker_that_is_spared_is_not_stopped_for_a_test() {
+fn live_worker_that_is_spared_is_not_stopped_for_a_test() {
     let Some(dir) = project() else { return };
     run_with(&dir, "standby", &format!("{BROKER_KILL} --recovery-limit 10s --spare worker-1")).with_code(0);
     assert!(warnings(&dir).contains("The run may not stop worker-1"), "{}", warnings(&dir));
 }
 
 #[test]
-fn role_with_a_rare_queue_of_its_own_and_a_node_that_never_works_get_warnings() {
+fn live_role_with_a_rare_queue_of_its_own_and_a_node_that_never_works_get_warnings() {
     let Some(dir) = project() else { return };
     let (_, worker) = TARGET.split_once("[role.worker]").unwrap();
     dir.file("target.toml", &format!("{TARGET}[role.report]{}", worker.replace("count = 2", "")));
@@ -110,7 +110,7 @@ fn role_with_a_rare_queue_of_its_own_and_a_node_that_never_works_get_warnings() 
 }
 
 #[test]
-fn later_kill_does_not_cure_a_worker_unseen() {
+fn live_later_kill_does_not_cure_a_worker_unseen() {
     let Some(dir) = project() else { return };
     // This seed kills the broker first.
     let faults = "-f kill@broker,kill@worker.all --fault-interval 2s -t 8s";
@@ -121,7 +121,7 @@ fn later_kill_does_not_cure_a_worker_unseen() {
 }
 
 #[test]
-fn gap_of_a_schedule_that_is_too_short_to_judge_accuses_nothing() {
+fn live_gap_of_a_schedule_that_is_too_short_to_judge_accuses_nothing() {
     let Some(dir) = project() else { return };
     dir.file("both.json", &schedule(&[kill(0, 1500, &["broker-1"]), kill(1, 4000, &["worker-1"])]));
     run_with(&dir, "worker-1-hangs", "--schedule both.json -t 5s").with_code(0);
@@ -129,7 +129,7 @@ fn gap_of_a_schedule_that_is_too_short_to_judge_accuses_nothing() {
 }
 
 #[test]
-fn rollback_does_not_erase_an_upgrade_that_does_no_work() {
+fn live_rollback_does_not_erase_an_upgrade_that_does_no_work() {
     let Some(dir) = project() else { return };
     let upgrade = "-f rolling:upgrade@worker --opt version=good,idle,good -t 6s";
     let ended = run_with(&dir, "none", &format!("{upgrade} {SHORT_LIMIT}")).with_code(3);
@@ -138,14 +138,14 @@ fn rollback_does_not_erase_an_upgrade_that_does_no_work() {
 }
 
 #[test]
-fn upgrade_that_works_goes_on() {
+fn live_upgrade_that_works_goes_on() {
     let Some(dir) = project() else { return };
     run_with(&dir, "none", "-f rolling:upgrade@worker --opt version=good,better -t 3s").with_code(0);
     assert_eq!(installed(&dir, "terminate").len(), 2);
 }
 
 #[test]
-fn library_object_that_stays_broken_fails_if_it_is_kept_and_warns_otherwise() {
+fn live_library_object_that_stays_broken_fails_if_it_is_kept_and_warns_otherwise() {
     let Some(dir) = project() else { return };
     let flags = format!("{BROKER_KILL} {SHORT_LIMIT}");
     let ended = run_with(&dir, "declares+never-reconnects", &flags).with_code(3);
@@ -156,7 +156,7 @@ fn library_object_that_stays_broken_fails_if_it_is_kept_and_warns_otherwise() {
 }
 
 #[test]
-fn library_object_that_reconnects_passes_without_a_warning() {
+fn live_library_object_that_reconnects_passes_without_a_warning() {
     let Some(dir) = project() else { return };
     for flaws in ["declares", "none"] {
         run_with(&dir, flaws, BROKER_KILL).with_code(0);
@@ -165,7 +165,7 @@ fn library_object_that_reconnects_passes_without_a_warning() {
 }
 
 #[test]
-fn worker_that_starts_slowly_has_lost_nothing() {
+fn live_worker_that_starts_slowly_has_lost_nothing() {
     let Some(dir) = project() else { return };
     // The load ends while both workers start again, and they need more than a quarter of the limit.
     dir.file("workers.json", &schedule(&[kill(0, 1000, &["worker-1", "worker-2"])]));
@@ -173,7 +173,7 @@ fn worker_that_starts_slowly_has_lost_nothing() {
 }
 
 #[test]
-fn missing_element_is_lost_only_if_a_fresh_one_arrives() {
+fn live_missing_element_is_lost_only_if_a_fresh_one_arrives() {
     let Some(dir) = project() else { return };
     let ended = run_with(&dir, "drops", &format!("-w set -f none -t 1s {SHORT_LIMIT}")).with_code(1);
     assert_says(&ended, "Element 9");
@@ -190,7 +190,7 @@ fn service_that_never_delivers_has_no_verdict() {
 }
 
 #[test]
-fn job_that_only_a_skip_finished_is_unproven_until_the_client_lists_effects() {
+fn live_job_that_only_a_skip_finished_is_unproven_until_the_client_lists_effects() {
     let Some(dir) = project() else { return };
     let flags = format!("-f none -t 1s --opt promise=one-effect {SHORT_LIMIT}");
     assert_says(&run_with(&dir, "marks-first", &flags).with_code(2), "ob 7 may have had no effect");
@@ -198,14 +198,14 @@ fn job_that_only_a_skip_finished_is_unproven_until_the_client_lists_effects() {
 }
 
 #[test]
-fn skip_without_an_earlier_attempt_finishes_nothing() {
+fn live_skip_without_an_earlier_attempt_finishes_nothing() {
     let Some(dir) = project() else { return };
     let ended = run_with(&dir, "shared-key", &format!("-f none -t 1s {SHORT_LIMIT}")).with_code(1);
     assert_says(&ended, "never had its effect");
 }
 
 #[test]
-fn job_that_repeats_for_ever_hides_no_loss() {
+fn live_job_that_repeats_for_ever_hides_no_loss() {
     let Some(dir) = project() else { return };
     let ended = run_with(&dir, "drops+loops", &format!("-f none -t 1s {SHORT_LIMIT}")).with_code(1);
     assert_says(&ended, "Job 9 was acknowledged");
@@ -213,7 +213,7 @@ fn job_that_repeats_for_ever_hides_no_loss() {
 }
 
 #[test]
-fn default_rate_follows_the_backlog() {
+fn live_default_rate_follows_the_backlog() {
     let Some(dir) = project() else { return };
     run(&dir, "target.toml -f none -t 2s --opt duration=100ms --min-operations 25").with_code(0);
     let mut backlog = 0;

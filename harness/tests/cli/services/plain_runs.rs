@@ -30,7 +30,7 @@ fn project() -> Option<TestDir> {
 }
 
 #[test]
-fn a_plain_run_finds_a_crash_that_needs_an_idle_connection() {
+fn live_a_plain_run_finds_a_crash_that_needs_an_idle_connection() {
     let Some(dir) = project() else { return };
     let ended = run(&dir, "target.toml --opt habit=idle-crash -r 100 --recovery-limit 3s");
     assert_says(&ended, "unhandled error of an idle connection");
@@ -41,7 +41,7 @@ fn a_plain_run_finds_a_crash_that_needs_an_idle_connection() {
 }
 
 #[test]
-fn a_plain_run_kills_a_dependency_between_a_write_and_its_answer() {
+fn live_a_plain_run_kills_a_dependency_between_a_write_and_its_answer() {
     let Some(dir) = project() else { return };
     let ended = run(&dir, "target.toml --opt habit=answer-crash -r 100 --recovery-limit 3s");
     assert_says(&ended, "unhandled loss of an answer");
@@ -59,7 +59,7 @@ fn waiting_for_shedding(dir: &TestDir, habit: &str) -> Running {
 }
 
 #[test]
-fn a_service_that_the_added_clients_overload_for_long_is_not_accused() {
+fn live_a_service_that_the_added_clients_overload_for_long_is_not_accused() {
     for habit in ["sheds-at-once", "sheds-writes", "sheds-reads"] {
         let Some(dir) = project() else { return };
         let running = waiting_for_shedding(&dir, habit);
@@ -69,7 +69,7 @@ fn a_service_that_the_added_clients_overload_for_long_is_not_accused() {
 }
 
 #[test]
-fn an_overloaded_service_that_never_serves_again_is_accused() {
+fn live_an_overloaded_service_that_never_serves_again_is_accused() {
     let Some(dir) = project() else { return };
     let ended = waiting_for_shedding(&dir, "sheds").end_within(LIMIT);
     assert_says(&ended.with_code(3), "did not recover");
@@ -88,7 +88,7 @@ fn a_replay_says_that_the_run_of_its_schedule_had_more_clients() {
 }
 
 #[test]
-fn a_rate_limit_keeps_the_first_clients_and_the_summary_names_what_was_not_broken() {
+fn live_a_rate_limit_keeps_the_first_clients_and_the_summary_names_what_was_not_broken() {
     let Some(dir) = project() else { return };
     let line = "target.toml --opt habit=rate-limit -f kill@db -t 6s -r 200 --min-operations 300";
     let ended = run(&dir, line).with_code(0);
@@ -99,7 +99,7 @@ fn a_rate_limit_keeps_the_first_clients_and_the_summary_names_what_was_not_broke
 }
 
 #[test]
-fn a_single_server_gets_its_pause_outside_its_kills() {
+fn live_a_single_server_gets_its_pause_outside_its_kills() {
     let dir = TestDir::new();
     let explore = "explore raft-kv -n 1 -f kill,pause -t 10s -r 30 --seed 1 --seeds 100";
     assert_says(&execute(&dir, explore).with_code(0), "100 valid, 0 unknown");

@@ -16,7 +16,7 @@ fn shell(script: &str, more: &str) -> String {
 }
 
 #[test]
-fn part_that_does_not_start_is_an_error_with_its_role_line_and_log() {
+fn live_part_that_does_not_start_is_an_error_with_its_role_line_and_log() {
     let Some(dir) = dir_with_redis() else { return };
     for (more, role) in
         [(", port = 80", "api"), (", restart = 'always'", "worker"), (", once = true", "migrate")]
@@ -42,7 +42,7 @@ fn unknown_role_and_cycle_are_refused() {
 }
 
 #[test]
-fn faults_hit_the_named_role_and_spare_another() {
+fn live_faults_hit_the_named_role_and_spare_another() {
     let Some(dir) = dir_with_redis() else { return };
     service(&dir, &format!("worker = {}", shell("exec sleep 600", ", count = 2")));
     let line =
@@ -53,7 +53,7 @@ fn faults_hit_the_named_role_and_spare_another() {
 }
 
 #[test]
-fn part_that_keeps_failing_after_a_crash_has_not_recovered() {
+fn live_part_that_keeps_failing_after_a_crash_has_not_recovered() {
     let Some(dir) = dir_with_redis() else { return };
     let script = "mkdir {{ node.data }}/lock || { echo Error: stale lock; exit 1; }; exec sleep 600";
     service(&dir, &format!("worker = {}", shell(script, ", restart = 'always'")));

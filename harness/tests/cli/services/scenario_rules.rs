@@ -37,7 +37,7 @@ fn assert_finds(flags: &str, flaws: &[(&str, &str)]) {
 }
 
 #[test]
-fn a_deadlock_a_date_a_number_a_cache_and_a_late_effect_are_found() {
+fn live_a_deadlock_a_date_a_number_a_cache_and_a_late_effect_are_found() {
     assert_finds(
         "",
         &[
@@ -83,7 +83,7 @@ fn the_printed_lines_settle_a_logged_conflict() {
 }
 
 #[test]
-fn an_error_in_a_200_does_not_show_that_an_object_works() {
+fn live_an_error_in_a_200_does_not_show_that_an_object_works() {
     let Some(dir) = project() else { return };
     let line =
         format!("accounts.toml {ONCE} --opt only=deposit:deposit+deposit --opt traits=refuses-with-200");
@@ -113,7 +113,7 @@ fn a_page_that_only_a_race_leaves_is_no_stuck_object() {
 }
 
 #[test]
-fn confirm_needs_the_serial_outcomes_of_its_case() {
+fn live_confirm_needs_the_serial_outcomes_of_its_case() {
     let Some(dir) = project() else { return };
     let case = format!(
         "title = 'token'\n[[case]]\nname = 'token'\nexpect = 'invalid'\nrate = '100/100'\n\

@@ -33,7 +33,7 @@ fn project(client: &str) -> Option<TestDir> {
 }
 
 #[test]
-fn one_missing_transaction_is_one_finding_with_its_calls() {
+fn live_one_missing_transaction_is_one_finding_with_its_calls() {
     let Some(dir) = project("") else { return };
     let only = "--opt only=stock:order+order,stock:edit+order";
     let ended = run(&dir, &format!("{SHOP} {ONCE} --opt traits=oversells {only}")).with_code(1);
@@ -44,7 +44,7 @@ fn one_missing_transaction_is_one_finding_with_its_calls() {
 }
 
 #[test]
-fn cuts_show_half_an_order_and_a_hidden_error() {
+fn live_cuts_show_half_an_order_and_a_hidden_error() {
     let Some(dir) = project("") else { return };
     run(&dir, &format!("{SHOP} {ONCE} {CUTS} --opt traits=two-steps,hides-errors")).with_code(1);
     let results = dir.json("results.json").to_string();
@@ -56,7 +56,7 @@ fn cuts_show_half_an_order_and_a_hidden_error() {
 }
 
 #[test]
-fn harmless_habits_pass() {
+fn live_harmless_habits_pass() {
     let Some(dir) = project("") else { return };
     // The rate limit can spoil a try, and a pair without any other gives `unknown`.
     let thrice = ONCE.replace("tries=1", "tries=3");
@@ -65,7 +65,7 @@ fn harmless_habits_pass() {
 }
 
 #[test]
-fn a_wrong_look_or_login_is_never_valid() {
+fn live_a_wrong_look_or_login_is_never_valid() {
     let Some(dir) = project(&SEAT.replace("get = '/seats", "get = '/chairs")) else { return };
     assert_says(&run(&dir, &format!("notes.toml {ONCE}")).with_code(2), "`take` changes no look");
     assert_says(&execute(&dir, "try notes.toml").with_code(1), "the look `seat` never succeeds");
@@ -125,7 +125,7 @@ stormglass.serve(Seats)";
 }
 
 #[test]
-fn a_list_with_pages_is_not_lost_data() {
+fn live_a_list_with_pages_is_not_lost_data() {
     let Some(dir) = project("add.post = '/notes/{{ element }}'\nelements.get = '/notes'") else { return };
     let line = |mode| {
         format!("notes.toml -f none -t 1s -r 100 --min-operations 60 --op-timeout 1m --opt mode={mode}")
@@ -168,7 +168,7 @@ fn a_lock_behind_a_usual_refusal_shows_in_another_action() {
 }
 
 #[test]
-fn a_script_has_no_credential() {
+fn live_a_script_has_no_credential() {
     let client = "headers.Authorization = 'Bearer sesame-a'
         once = { post = '/seats/user', json.hint = 'sesame-b', anonymous = true }
         login = { post = '/seats/login?otp=sesame-c', form.word = 'sesame-b' }
@@ -185,7 +185,7 @@ fn a_script_has_no_credential() {
 }
 
 #[test]
-fn two_equal_puts_may_both_succeed() {
+fn live_two_equal_puts_may_both_succeed() {
     let Some(dir) = project(&SEAT.replace("post", "put")) else { return };
     run(&dir, "notes.toml --opt tries=8 --opt mode=gone --op-timeout 2s").with_code(0);
     assert_eq!(dir.json("plan.json")["op_timeout_ms"], 2000);

@@ -8,7 +8,7 @@ use crate::program::TestDir;
 const SIMULATED: &str = "raft-kv --backend simulated -n 5 -r 20 -t 12s";
 
 #[test]
-fn every_kind_of_fault_takes_a_length_and_two_places() {
+fn live_every_kind_of_fault_takes_a_length_and_two_places() {
     for fault in ["kill=1300ms", "crash-loop=50ms/for=1300ms", "network:lag=5ms/for=1.3s", "partition=1300ms"]
     {
         let dir = TestDir::new();
@@ -28,7 +28,7 @@ fn every_kind_of_fault_takes_a_length_and_two_places() {
 }
 
 #[test]
-fn a_partition_takes_every_selector_and_its_schedule_is_replayed() {
+fn live_a_partition_takes_every_selector_and_its_schedule_is_replayed() {
     for selector in ["primaries", "followers", "minority", "all", "clients+n1"] {
         let dir = TestDir::new();
         run(&dir, &format!("{SIMULATED} --faults partition=1s@{selector}")).without_violation();

@@ -22,13 +22,13 @@ fn change(dir: &TestDir, option: &str) -> Ended {
 }
 
 #[test]
-fn setting_that_makes_a_server_ignore_its_data_loses_it() {
+fn live_setting_that_makes_a_server_ignore_its_data_loses_it() {
     let Some(dir) = dir_with_redis() else { return };
     assert_says(&change(&dir, "aof=no,yes").with_code(1), "after the change to aof=yes");
 }
 
 #[test]
-fn three_values_are_an_upgrade_and_a_rollback() {
+fn live_three_values_are_an_upgrade_and_a_rollback() {
     let Some(dir) = dir_with_redis() else { return };
     change(&dir, "policy=noeviction,allkeys-lru,noeviction").with_code(0);
     let changes: Vec<_> =
@@ -37,7 +37,7 @@ fn three_values_are_an_upgrade_and_a_rollback() {
 }
 
 #[test]
-fn server_that_rejects_its_new_setting_is_a_failed_upgrade() {
+fn live_server_that_rejects_its_new_setting_is_a_failed_upgrade() {
     let Some(dir) = dir_with_redis() else { return };
     let ended = change(&dir, "policy=noeviction,unknown").with_code(3);
     assert_says(&ended, "Failed upgrade");

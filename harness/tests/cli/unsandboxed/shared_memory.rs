@@ -98,19 +98,19 @@ fn cancel(mode: &str, signal: Signal, depth: usize) {
 }
 
 #[test]
-fn that_of_a_grandchild_is_removed_after_sigterm() {
+fn live_that_of_a_grandchild_is_removed_after_sigterm() {
     cancel("alive", Signal::SIGTERM, 0);
 }
 
 #[test]
-fn that_of_a_grandchild_is_removed_whichever_process_gets_sigkill() {
+fn live_that_of_a_grandchild_is_removed_whichever_process_gets_sigkill() {
     for depth in 0..3 {
         cancel("alive", Signal::SIGKILL, depth);
     }
 }
 
 #[test]
-fn that_of_an_orphan_is_removed_although_it_ended_earlier() {
+fn live_that_of_an_orphan_is_removed_although_it_ended_earlier() {
     cancel("orphan", Signal::SIGTERM, 0);
     cancel("orphan", Signal::SIGKILL, 1);
 }

@@ -75,7 +75,7 @@ fn documented_role_suffices_for_the_other_versions_and_interfaces() {
 }
 
 #[test]
-fn wrong_login_or_prefix_is_bad_input() {
+fn live_wrong_login_or_prefix_is_bad_input() {
     for version in [OLD, NEW] {
         let Some(mut etcd) = Etcd::start(version, &[FAST_LOGIN]) else { continue };
         let login = add_documented_user(&mut etcd);
@@ -127,7 +127,7 @@ fn expired_jwt_is_renewed() {
 }
 
 #[test]
-fn clients_share_one_login_that_outlasts_their_timeouts() {
+fn live_clients_share_one_login_that_outlasts_their_timeouts() {
     // At this cost, a login takes several times as long as an operation may.
     let Some(mut etcd) = Etcd::start(NEW, &["--bcrypt-cost=12"]) else { return };
     let mut run = Run::start(&etcd, "-t 60s -c 10 --op-timeout 100ms --opt user=root --opt password=secret");

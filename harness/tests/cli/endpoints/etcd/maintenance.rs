@@ -22,7 +22,7 @@ fn await_every_drill(mut run: Run) {
 }
 
 #[test]
-fn drills_take_effect_on_endpoints() {
+fn live_drills_take_effect_on_endpoints() {
     let Some(members) = Etcd::cluster(NEW, 2, None, &[]) else { return };
     let mut run = Run::start(&members[0], &drill_args());
     run.await_next("an operation", |event| event["type"] == "invoke");
@@ -40,7 +40,7 @@ fn drills_take_effect_on_endpoints() {
 }
 
 #[test]
-fn drills_take_effect_on_a_built_in_cluster() {
+fn live_drills_take_effect_on_a_built_in_cluster() {
     let Some(etcd) = binary(OLD, "etcd") else { return };
     let dir = TestDir::new();
     let args = format!(
@@ -51,7 +51,7 @@ fn drills_take_effect_on_a_built_in_cluster() {
 }
 
 #[test]
-fn forbidden_drill_is_not_reported_as_a_fault() {
+fn live_forbidden_drill_is_not_reported_as_a_fault() {
     let Some(mut etcd) = Etcd::start(OLD, &[FAST_LOGIN]) else { return };
     let login = add_documented_user(&mut etcd);
     let mut run = Run::start(
@@ -65,7 +65,7 @@ fn forbidden_drill_is_not_reported_as_a_fault() {
 }
 
 #[test]
-fn watch_under_compaction_is_valid_and_names_the_cause() {
+fn live_watch_under_compaction_is_valid_and_names_the_cause() {
     let runs = [(OLD, "json"), (NEW, "grpc")].map(|(version, interface)| {
         let etcd = Etcd::start(version, &[])?;
         // The old version drops a delete at which it compacts.

@@ -20,7 +20,7 @@ impl Output {
 }
 
 #[test]
-fn a_primary_that_someone_kills_is_named_beside_its_outage_and_at_the_end() {
+fn live_a_primary_that_someone_kills_is_named_beside_its_outage_and_at_the_end() {
     let Some(mut servers) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     let [old, new] = [0, 1].map(|index| servers[index].address());
     let mut trial = Trial::start(&format!("redis --endpoint {old} -w set --opt wait=1 -t 10m"));
@@ -42,7 +42,7 @@ fn a_primary_that_someone_kills_is_named_beside_its_outage_and_at_the_end() {
 }
 
 #[test]
-fn a_paused_etcd_gets_no_advice_on_timeouts_and_fails_only_a_limit() {
+fn live_a_paused_etcd_gets_no_advice_on_timeouts_and_fails_only_a_limit() {
     let Some(etcd) = Etcd::start(SYSTEM, &[]) else { return };
     for (limit, code) in [("", 0), ("--max-outage 500ms", 1)] {
         let flags = format!("-w register -t 3s --recovery-limit 1m {limit}");

@@ -28,7 +28,7 @@ fn scrape(site: &Site) -> String {
 }
 
 #[test]
-fn metrics_follow_a_run_and_keep_its_result() {
+fn live_metrics_follow_a_run_and_keep_its_result() {
     let Some(redis) = Redis::start(&[]) else { return };
     let collector = TestDir::new();
     let path = collector.path().join("cache.prom");
