@@ -10,6 +10,7 @@ use crate::evidence::thresholds::asking::{
     MAX_EXTENSIONS, MAX_ROUNDS, MAX_TIME_FOR_THEM, MIN_REQUESTS, MIN_SLOW_RATE, PAST_THE_LIMIT, SLOW_BATCHES,
     STREAK_DIVISOR,
 };
+use crate::evidence::thresholds::shares::STREAK_OF_SUSPECT;
 use crate::record::recovery_wait::{ClientsSeen, Counted};
 
 /// What a run wants to know about its parts.
@@ -21,8 +22,8 @@ pub struct Questions<'a> {
     pub rate: f64,
     /// Its usual length.
     pub time_limit: Duration,
-    /// Whether it reads so seldom that the run adds reads of its own.
-    pub adds_reads: bool,
+    /// Whether each address owes a streak of reads, which the run adds because the load sends few.
+    pub doubts_reads: bool,
 }
 
 impl Questions<'_> {
@@ -32,7 +33,14 @@ impl Questions<'_> {
         let for_streak = for_requests.max(self.time_limit / STREAK_DIVISOR).as_nanos() as u64;
         let demands =
             if now < ledger.asked_again_at() + for_streak { Demands::Streak } else { Demands::Answer };
-        self.adds_reads && ledger.has_few_good_reads(self.exempt) || ledger.is_open(demands, self.exempt, now)
+        self.doubts_reads && ledger.has_few_good_reads(self.exempt)
+            || ledger.is_open(demands, self.exempt, now)
+    }
+
+    /// Returns whether further reads at the address of this client would say more about it.
+    pub fn lack_reads_of(&self, client: u32, ledger: &Ledger) -> bool {
+        let reads = ledger.reads_of(client);
+        self.doubts_reads && reads.streak < STREAK_OF_SUSPECT || !reads.has_lasting_streak()
     }
 }
 

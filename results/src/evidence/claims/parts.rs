@@ -60,12 +60,6 @@ impl Ledger {
         seen.parts = Some(parts.into_iter().filter(|part| part.is_open(Demands::Answer)).collect());
     }
 
-    /// Returns whether further reads at the address of this client would say more about it.
-    pub fn lacks_reads_of(&self, client: u32) -> bool {
-        let reads = self.reads_of(client);
-        reads.streak < STREAK_OF_SUSPECT || !reads.has_lasting_streak()
-    }
-
     /// Returns whether some reads have failed, and further changes would say nothing more.
     pub fn has_only_reads_in_doubt(&self, exempt: &[String], now: u64) -> bool {
         let parts = self.parts(exempt, now);
@@ -224,7 +218,7 @@ impl PartSeen {
     }
 
     /// Returns whether the answers since the last failure are too many to be luck.
-    fn has_lasting_streak(&self) -> bool {
+    pub(super) fn has_lasting_streak(&self) -> bool {
         let failures = self.relapses.failures() as f64;
         if failures == 0.0 {
             return self.streak > 0;

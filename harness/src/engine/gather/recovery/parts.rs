@@ -91,8 +91,8 @@ impl RecoveryPhase<'_> {
         seen: &mut ClientsSeen,
     ) -> Result<NemesisLog, LoadError> {
         let HealedRun { plan, runner, recorder, .. } = self.run;
-        let adds_reads = rare_read(plan).is_some();
-        let questions = Questions { exempt, rate: plan.rate, time_limit: plan.time_limit, adds_reads };
+        let doubts_reads = plan.has_own_code() && rare_read(plan).is_some();
+        let questions = Questions { exempt, rate: plan.rate, time_limit: plan.time_limit, doubts_reads };
         let claims = Claims { run: self.run, questions };
         let mut inquiry = Parts {
             phase: self,

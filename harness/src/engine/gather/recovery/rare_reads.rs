@@ -59,7 +59,8 @@ impl<'a, G> WithRareReads<'a, G> {
         let read = self.read.as_ref().filter(|_| !self.is_turn_of_load && ctx.time >= self.due)?;
         let needs_read = |thread: &&Thread| match thread {
             Thread::Client(client) => {
-                self.claims.run.recorder.ledger(|it| it.lacks_reads_of(*client)) == Some(true)
+                self.claims.run.recorder.ledger(|it| self.claims.questions.lack_reads_of(*client, it))
+                    == Some(true)
             }
             Thread::Nemesis => false,
         };
