@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use crate::evidence::thresholds::ledger::{LAST_OF_LOAD, PERIOD};
-use crate::record::recovery_wait::Sighting;
+use crate::record::recovery_wait::{ClientLayout, Sighting};
 
 const MAX_PERIODS: usize = 512;
 
@@ -46,15 +46,16 @@ impl NewConnections {
         self.periods.drain(..self.periods.len().saturating_sub(MAX_PERIODS));
     }
 
-    /// Returns the last periods from their first failure on, if each client has one. A single client may only have lost
-    /// one of several addresses.
-    pub(super) fn troubled(&self, healed_at: u64, timeout: u64) -> Option<Vec<Period>> {
+    /// Returns the last periods from their first failure on, if each address of these clients has one. A client
+    /// may only have lost one of several addresses. At the same address, a round robin can give one all the failures.
+    pub(super) fn troubled(&self, healed_at: u64, layout: &ClientLayout) -> Option<Vec<Period>> {
         // A client whose connection hangs opens no other until its timeout.
-        let since = self.recovery_began?.saturating_sub(LAST_OF_LOAD + 2 * timeout).max(healed_at);
+        let since = self.recovery_began?.saturating_sub(LAST_OF_LOAD + 2 * layout.op_timeout).max(healed_at);
         let late = self.periods.iter().copied().filter(|it| it.from >= since);
         let periods = Vec::from_iter(late.skip_while(|it| it.sighting == Sighting::Served));
-        let has_failed =
-            |client: &u32| periods.iter().any(|it| it.client == *client && it.sighting == Sighting::Failed);
+        let address = |client: u32| client as usize % layout.addresses.len().max(1);
+        let failed = || periods.iter().filter(|it| it.sighting == Sighting::Failed);
+        let has_failed = |client: &u32| failed().any(|it| address(it.client) == address(*client));
         (!periods.is_empty() && self.clients.iter().all(has_failed)).then_some(periods)
     }
 }
@@ -65,10 +66,14 @@ mod tests {
     use crate::evidence::thresholds::SECOND;
 
     #[test]
-    fn only_late_failures_of_every_client_count() {
-        for (failing_clients, until, timeout, is_troubled) in
-            [(2, 100, 0, true), (1, 100, 0, false), (2, 70, 0, false), (2, 70, SECOND, true)]
-        {
+    fn only_late_failures_at_every_address_count() {
+        for (addresses, failing_clients, until, op_timeout, is_troubled) in [
+            (2, 2, 100, 0, true),
+            (2, 1, 100, 0, false),
+            (1, 1, 100, 0, true),
+            (2, 2, 70, 0, false),
+            (2, 2, 70, SECOND, true),
+        ] {
             let mut seen = NewConnections {
                 clients: vec![0, 1],
                 recovery_began: Some(10 * SECOND),
@@ -78,7 +83,8 @@ mod tests {
                 let fails = (30..until).contains(&tenth) && tenth % 10 == 3 && client < failing_clients;
                 seen.note(client, tenth * SECOND / 10, fails.then(String::new));
             }
-            assert_eq!(seen.troubled(0, timeout).is_some(), is_troubled);
+            let layout = ClientLayout { addresses: vec![String::new(); addresses], clients: 4, op_timeout };
+            assert_eq!(seen.troubled(0, &layout).is_some(), is_troubled);
         }
     }
 }

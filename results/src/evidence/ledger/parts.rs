@@ -75,7 +75,7 @@ impl Ledger {
     }
 
     fn see_new_connections(&self) -> Option<PartSeen> {
-        let periods = self.new_connections.troubled(self.healed_at, self.layout.op_timeout)?;
+        let periods = self.new_connections.troubled(self.healed_at, &self.layout)?;
         let earlier = Counts { served: self.new_connections.flawless, ..Counts::default() };
         let cell = Cell {
             all: [earlier, periods.iter().map(|it| it.sighting).collect()].into_iter().sum(),
