@@ -34,6 +34,13 @@ fn the_start_of_a_client_and_the_time_after_the_load_do_not_count() {
 }
 
 #[test]
+fn no_requests_are_due_while_the_clients_make_their_first_connections() {
+    let until_accepted = |it: &Turn| if it.time < 400 { Answer::Ok(3000 - it.time) } else { OK };
+    let run = limited(99.0).with_built_in_clients().with_plan("rate", 10.into());
+    run.load(until_accepted).check().assert_kept();
+}
+
+#[test]
 fn a_stalled_harness_excuses_only_the_operations_that_it_delayed() {
     let slow = || limited(100.0).load(during(10_000..10_400, Answer::Ok(2000)));
     slow().stall(10_010..12_000).check().assert_stalled();

@@ -4,6 +4,8 @@
 //! client shows how those would have fared. Where it does not, a freeze shows by answers that come together. Requests
 //! that are slow each by itself also keep the clients busy, but that queue is ours, and they do not end together.
 
+use std::collections::BTreeMap;
+
 use super::steady::Samples;
 use super::{Request, ServiceRecord};
 use crate::evidence::thresholds::SECOND;
@@ -137,6 +139,7 @@ fn waits(
     answers.sort_unstable();
     let mut waiting: Vec<usize> = Vec::new();
     let mut waits: Vec<Wait> = Vec::new();
+    let mut first_requests = BTreeMap::new();
     for (index, request) in sent.iter().enumerate().filter(|(_, it)| is_theirs(it) && !it.is_steady) {
         waiting.retain(|other| sent[*other].to > request.from);
         waiting.push(index);
@@ -144,7 +147,10 @@ fn waits(
         if let Some(last) = waits.last_mut().filter(|it| it.to > request.from) {
             last.to = request.from;
         }
-        if waiting.len() < clients.max(1) {
+        first_requests.entry(request.client).or_insert(index);
+        // A client that makes its first connection may only wait for a front to accept it.
+        let is_connecting = |it: &usize| first_requests[&sent[*it].client] == *it;
+        if waiting.len() < clients.max(1) || waiting.iter().any(is_connecting) {
             continue;
         }
         let to = waiting.iter().map(|it| sent[*it].to).min().unwrap_or(request.to);
