@@ -29,7 +29,7 @@ impl Growth {
         let are_slow = self.0.iter().rev().take(2).all(|it| it.latency >= timeout / SLOW_LIST_PART);
         let per_change = last.latency.saturating_sub(first.latency) / (last.changes - first.changes).max(1);
         let expected = last.latency.saturating_add(per_change.saturating_mul(changes - last.changes));
-        // A client gives up a little before the run does.
+        // The trend of a few reads is not exact.
         are_slow && expected >= timeout / 4 * 3
     }
 }

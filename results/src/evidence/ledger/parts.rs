@@ -8,7 +8,7 @@ use checkers::internal::cold;
 use super::Ledger;
 use super::cell::{Answer, Cell, Side};
 use crate::evidence::measure::ProgressMeasure;
-use crate::evidence::thresholds::ledger::{INTERVALS, RECENT};
+use crate::evidence::thresholds::ledger::{INTERVALS, RECENT, SLOW_LIST_PART};
 use crate::record::recovery_wait::{Counts, PartSeen};
 
 impl Ledger {
@@ -173,16 +173,18 @@ impl Ledger {
         are_timeouts && 3 * slow_answers >= failures && 5 * slow_answers >= lasting(0).answers()
     }
 
-    /// Returns whether most failures since this time are timeouts in reading a list that the load has filled.
+    /// Returns whether most failures since this time are timeouts in reading a list that the load has filled. The
+    /// server may have a shorter timeout than the client, so the failures themselves say how long it is.
     fn is_outgrown(&self, cells: &[&Cell], since: u64) -> bool {
-        let timeout = self.layout.op_timeout;
-        let failures = |cell: &Cell, least: u64| {
-            cell.since(since).filter(|it| it.sighting.is_failure() && it.to - it.from >= least).count()
+        let failures = |cell: &Cell| {
+            Vec::from_iter(cell.since(since).filter(|it| it.sighting.is_failure()).map(|it| it.to - it.from))
         };
-        let all = || cells.iter().map(|cell| failures(cell, 0)).sum::<usize>();
-        let of_reads =
-            || cells.iter().filter(|it| !it.is_change).map(|it| failures(it, timeout / 2)).sum::<usize>();
-        self.growth.explains_timeouts(self.served_changes, timeout) && 2 * of_reads() > all()
+        let all: usize = cells.iter().map(|cell| failures(cell).len()).sum();
+        let mut slow = Vec::from_iter(cells.iter().filter(|it| !it.is_change).flat_map(|it| failures(it)));
+        slow.retain(|latency| *latency >= self.layout.op_timeout / SLOW_LIST_PART);
+        slow.sort_unstable();
+        let timeout = slow.get(slow.len() / 2).filter(|_| 2 * slow.len() > all);
+        timeout.is_some_and(|timeout| self.growth.explains_timeouts(self.served_changes, *timeout))
     }
 
     /// Returns whether further requests can be expected. A generator may have used an operation up.

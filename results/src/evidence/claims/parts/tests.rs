@@ -371,3 +371,34 @@ fn reads_that_time_out_are_excused_only_if_the_growing_set_was_slowing_them_down
     assert_eq!(standing(|size| 40 * size), Some(Standing::Slow));
     assert_eq!(standing(|size| if size < 38 { 450 } else { 30_000 }), Some(Standing::Broken));
 }
+
+#[test]
+fn reads_that_became_slower_until_the_deadline_of_the_server_are_no_broken_part() {
+    const DEADLINE: u64 = 1_000;
+    for (ms_per_element, standing) in [(10, Standing::Slow), (0, Standing::Broken)] {
+        let rules = ProgressRules::new(OperationsEvent::default());
+        let mut ledger = Ledger::new(rules, layout(vec!["api-1".to_owned()], 1));
+        nemesis(&mut ledger, 0, "phase", json!({"phase": "load"}));
+        let mut ms = 0;
+        let mut send = |ledger: &mut Ledger, f: &str, latency: u64, value: Value| {
+            let event =
+                |ms, status| Event::new(ms * MS, Process::client(0).unwrap(), status, f, value.clone());
+            ledger.note(&event(ms, EventType::Invoke));
+            ms += latency;
+            let extra = (latency >= DEADLINE).then(|| ErrorCause::Unserved.error("HTTP 504").into_fields());
+            let status = if extra.is_some() { EventType::Fail } else { EventType::Ok };
+            ledger.note(&Event { extra, ..event(ms, status) });
+            ms
+        };
+        let mut now = 0;
+        for elements in 0..150 {
+            if elements == 100 {
+                nemesis(&mut ledger, now, "phase", json!({"phase": "recovery"}));
+            }
+            send(&mut ledger, "add", 1, elements.into());
+            let latency = if elements < 100 { ms_per_element * elements as u64 } else { DEADLINE };
+            now = send(&mut ledger, "read", latency, serde_json::from_value(json!([0])).unwrap());
+        }
+        assert_eq!(worst(&ledger.parts(&[], now * MS)).map(PartSeen::standing), Some(standing));
+    }
+}
