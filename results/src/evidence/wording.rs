@@ -31,6 +31,11 @@ impl Wording {
         let has_words = || self.words.contains("rate limit") || self.words.contains("too many requests");
         self.status().map_or_else(has_words, |status| status == 429)
     }
+
+    /// A pool or a queue can be "full" because it is stuck, so that word is not enough.
+    pub(crate) fn is_lack_of_space(&self) -> bool {
+        matches!(self.status(), Some(413 | 507)) || self.words.contains("too large")
+    }
 }
 
 /// Returns the error among the fields of a completion.

@@ -111,6 +111,9 @@ pub struct ClientsSeen {
     /// The number of first clients, if the system shed the load of further ones, and served these only after the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served_after_shedding: Option<u32>,
+    /// What the load has used up, by the errors of the system.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exhausted: Option<Exhausted>,
     /// The calls of kept library objects that had not returned.
     pub open_calls: Vec<OpenCall>,
 }
@@ -122,6 +125,16 @@ impl ClientsSeen {
             _ => None,
         })
     }
+}
+
+/// What a load can use up without any fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Exhausted {
+    /// The requests that the system allows in some time.
+    RateLimit,
+    /// The space in a collection, or in one answer.
+    Space,
 }
 
 /// What the counts of the parts depend on, besides the history.

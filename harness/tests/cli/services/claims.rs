@@ -179,6 +179,15 @@ fn live_errors_that_end_at_a_lower_rate_are_no_accusation() {
 }
 
 #[test]
+fn live_a_quota_or_a_collection_that_the_load_has_used_up_is_no_failure_to_recover() {
+    for (habit, reason) in [("quota", "a rate limit still refused"), ("full", "the data is too large")] {
+        let Some(dir) = project("db-1") else { return };
+        let flags = format!("--opt flaw={habit} -f none -t 2s -r 100 -c 2 --op-timeout 10s {SHORT_LIMIT}");
+        assert_says(&run(&dir, &format!("target.toml {flags}")).with_code(2), reason);
+    }
+}
+
+#[test]
 fn live_requests_that_hang_while_new_ones_are_served_are_no_long_outage() {
     let Some(dir) = project("db-1") else { return };
     dir.file("target.toml", &TARGET.replace("count = 2", ""));

@@ -80,6 +80,10 @@ class Handler(BaseHTTPRequestHandler):
             return self.reply(200, Set_Cookie=SESSION)
         if FLAW.startswith("ends-") and self.headers["Cookie"] != SESSION:
             return self.reply(int(FLAW[5:]), "please log in", Location="/login?next=/")
+        if FLAW == "quota" and next(requests) >= 60:
+            return self.reply(429)
+        if FLAW == "full" and is_change and next(requests) >= 60:
+            return self.reply(507)
         try:
             # A standby, too, notices that Redis is gone.
             ask("SCARD orders")

@@ -5,7 +5,7 @@ use super::{calls, parts};
 use crate::record::check_results::Recovery;
 use crate::record::nemesis::NemesisLog;
 use crate::record::recovery_wait::{
-    ClientsSeen, DamagedServer, RecoveryEvent, RecoveryWait, ServersDown, Sought, Undelivered,
+    ClientsSeen, DamagedServer, Exhausted, RecoveryEvent, RecoveryWait, ServersDown, Sought, Undelivered,
 };
 
 impl RecoveryWait {
@@ -73,6 +73,9 @@ impl ClientsSeen {
                 };
             }
             false if down.is_excuse() => (None, down.describe()),
+            false if let Some(exhausted) = self.exhausted.filter(|_| down.error.is_none()) => {
+                (None, exhausted.describe().to_owned())
+            }
             false if self.refuses_changes => (Some(false), "reads succeeded, but no change did".to_owned()),
             false if *unserved == 0 => {
                 (None, format!("{unasked} of {clients} clients had no operation to try"))
@@ -100,6 +103,10 @@ impl ClientsSeen {
         // The data of a damaged server may be missing for good.
         if is_broken && self.down.damaged.is_empty() {
             let reason = part?.reason();
+            // The errors of a rate limit never count against a part, so they excuse none.
+            if self.exhausted == Some(Exhausted::Space) {
+                return Some((None, format!("{reason}; {}", Exhausted::Space.describe())));
+            }
             let Some(rate) = self.served_at_rate else { return Some((Some(false), reason)) };
             let doubt = "That is a rate limit, or capacity that a fault has cost; run it with `--faults none` to see which";
             return Some((None, format!("{reason}, but none at --rate {rate}. {doubt}")));
@@ -119,6 +126,21 @@ impl ClientsSeen {
             "every client was served".to_owned()
         } else {
             format!("{}; the clients of the other nodes were served again", self.down.describe())
+        }
+    }
+}
+
+impl Exhausted {
+    fn describe(self) -> &'static str {
+        match self {
+            Exhausted::RateLimit => {
+                "a rate limit still refused requests, and the load may have used it up; lower --rate, or raise \
+                 --recovery-limit until the limit is renewed"
+            }
+            Exhausted::Space => {
+                "the errors say that the data is too large, and the load may have made it so; lower --rate or \
+                 --time-limit"
+            }
         }
     }
 }

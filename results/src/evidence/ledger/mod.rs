@@ -9,11 +9,13 @@
 //! | `parts` | the sums of those cells: the whole service, each operation, each address, and its reads and changes |
 //! | `silent_shards`, `new_connections` | the parts for which the others would cover in a sum |
 //! | `growth` | whether the load has filled a list until its reads time out |
+//! | `exhaustion` | whether the errors say that the load has used up a rate limit, or the space for its data |
 //! | `assertions` | whether the plain assertions have stopped failing |
 
 mod assertions;
 mod cell;
 pub(crate) mod entries;
+mod exhaustion;
 mod growth;
 mod new_connections;
 mod parts;
@@ -34,12 +36,13 @@ use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::{
     Action, BrokenRuleEvent, FaultEvent, FromValue, Payload, PhaseEvent, phase,
 };
-use crate::record::recovery_wait::{ClientLayout, Counts, Sighting};
+use crate::record::recovery_wait::{ClientLayout, Counts, Exhausted, Sighting};
 use crate::record::topology::{self, ConnectionsEvent, ShardsEvent};
 use crate::text::shorten;
 use assertions::Assertions;
 use cell::{Answer, Cell, Side};
 use entries::{Entries, Entry, Seen};
+use exhaustion::Exhaustion;
 use growth::Growth;
 use new_connections::NewConnections;
 use silent_shards::SilentShards;
@@ -63,6 +66,7 @@ pub struct Ledger {
     assertions: Assertions,
     /// The reads of a set.
     growth: Growth,
+    exhaustion: Exhaustion,
     served_changes: u64,
     /// The latest `cas` requests that have not matched.
     mismatches: u64,
@@ -98,6 +102,7 @@ impl Ledger {
             of_failures: HashSet::new(),
             assertions: Assertions::default(),
             growth: Growth::default(),
+            exhaustion: Exhaustion::default(),
             served_changes: 0,
             mismatches: 0,
             in_force: BTreeSet::new(),
@@ -174,6 +179,11 @@ impl Ledger {
         self.changed_at.iter().any(|(name, time)| name.as_str() == node && *time > self.healed_at)
     }
 
+    /// Returns what the load has used up, if the errors since healing say so.
+    pub fn exhausted(&self) -> Option<Exhausted> {
+        self.exhaustion.since(self.healed_at)
+    }
+
     fn note_nemesis(&mut self, event: &Seen<'_>) {
         let value = &*event.value();
         if *event.f == *PhaseEvent::NAME {
@@ -212,6 +222,7 @@ impl Ledger {
                 self.note_suspects(began);
                 self.end_baseline(began);
                 self.has_had_fault = true;
+                self.exhaustion.note_fault(event.f.as_str());
                 let outcome = event.fields.and_then(|extra| extra.outcome.as_ref());
                 self.in_force.extend(id.filter(|_| outcome.is_none_or(|it| it.as_str() != "skipped")));
             } else if action == Some(Action::Heal) {
@@ -335,6 +346,7 @@ impl Ledger {
         cell.recent.push_back(Answer { from, to: event.time.max(from), sighting });
         if !sighting.is_answer() {
             cell.last_error = Some(shorten(&wording::text(fields), MAX_ERROR_CHARS));
+            self.exhaustion.note_error(from, fields);
         }
     }
 

@@ -110,6 +110,7 @@ impl RecoveryPhase<'_> {
                 return Ok(false);
             }
         }
+        seen.exhausted = recorder.ledger(|it| it.exhausted()).flatten();
         let wait = RecoveryWait { seconds: Some(self.seconds_since(began)), awaited: Sought::Clients(seen) };
         record_event(recorder, &wait.into_event(&faults));
         Ok(are_served)
