@@ -134,6 +134,26 @@ fn the_requests_that_were_due_at_one_frozen_node_count() {
 }
 
 #[test]
+fn the_steady_requests_at_a_busy_node_do_not_cover_for_those_at_a_frozen_one() {
+    let until_thaw = |time: u64| Some(20_000 - time % 20_000).filter(|rest| *rest < 1_500);
+    // The clients of the other node always wait too.
+    let answer = |it: &Turn| Answer::Ok(until_thaw(it.time).filter(|_| it.client % 2 == 1).unwrap_or(39));
+    let of_steady = |time| until_thaw(time).filter(|_| time % 400 == 50).unwrap_or(1);
+    let run = limited(99.0).with_plan("rate", 1000.into()).traffic(0..LOAD_END, 10, answer);
+    run.steady(of_steady).check().assert_broken(ANOMALY).says("reason", "were due");
+}
+
+#[test]
+fn a_freeze_counts_although_a_balancer_sends_every_second_steady_request_elsewhere() {
+    let until_thaw = |time: u64| Some(20_000 - time % 20_000).filter(|rest| *rest < 2_000);
+    let front = json!([{"name": "front", "nodes": ["front-1"], "is_own": true}]);
+    let run = limited(98.0).with_plan("rate", 100.into()).with_plan("roles", front);
+    let run = run.traffic(0..LOAD_END, 10, |it| Answer::Ok(until_thaw(it.time).unwrap_or(1)));
+    let of_steady = |time| until_thaw(time).filter(|_| time % 400 == 50).unwrap_or(1);
+    run.steady(of_steady).check().assert_broken(ANOMALY).says("reason", "were due");
+}
+
+#[test]
 fn the_requests_that_were_due_before_quick_errors_did_not_wait_for_a_success() {
     let answer = |it: &Turn| match it.time {
         10_000..10_400 => Answer::Fail(10_700 - it.time),

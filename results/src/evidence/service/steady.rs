@@ -1,6 +1,7 @@
 //! Says how a request that was due would have fared, from the requests of the steady client before and after it.
 //!
-//! One slow request may be slow by itself. So a request that was due counts as slow only if both of them were.
+//! One slow request may be slow by itself. So a request that was due counts as slow only if both of them were, or if
+//! the earlier one was caught in the same freeze as the clients.
 
 use std::ops::Range;
 
@@ -20,6 +21,11 @@ impl<'a> Samples<'a> {
         self.0
             .get(self.0.partition_point(|it| it.from < span.start))
             .is_some_and(|it| it.from < span.end && it.has_latency())
+    }
+
+    /// Returns whether the last request that was sent by `due` still had no answer just before `end`.
+    pub(super) fn is_held(&self, due: u64, end: u64) -> bool {
+        self.0[..self.0.partition_point(|it| it.from <= due)].last().is_some_and(|it| it.to >= end)
     }
 
     /// Returns the latency at `due`, a time of the `wait` in which no client of the load was free. The `longest`

@@ -54,7 +54,7 @@ pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freeze
     }
     let clients = record.clients;
     let span = sent.first().zip(sent.last()).map_or(0, |(first, last)| last.from - first.from);
-    let of_all = waits(record, sent, which, clients, |_| true);
+    let mut of_all = waits(record, sent, which, clients, |_| true);
     let frozen: u64 =
         of_all.iter().filter(|wait| wait.thawed.is_some()).map(|wait| wait.to - wait.from).sum();
     // A workload or too few clients can keep the load below its rate.
@@ -70,11 +70,13 @@ pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freeze
         let samples = Some(samples).filter(|_| !is_of_shard || thawed.is_none());
         let answered = |due: u64| {
             let latency = samples.and_then(|it| it.latency_at(due, from..to, sent[witness].latency()));
-            latency.map(|latency| due + latency).or(thawed)
+            // Behind a balancer, the next sample may reach another server, and not the frozen one.
+            let with_sample = thawed.filter(|_| samples.is_some_and(|it| it.is_held(due, to)));
+            latency.map(|latency| due + latency).max(with_sample).or(thawed)
         };
         let is_counted = |due: &u64| {
             let wider = counted.get(counted.partition_point(|it| it.to <= *due)).filter(|it| it.from <= *due);
-            wider.is_some_and(|it| it.thawed.is_some() || record.has_steady_client)
+            wider.is_some_and(|it| it.thawed.is_some())
                 || samples.is_some_and(|it| it.has_sent_in(due - interval..*due))
         };
         let times =
@@ -82,10 +84,14 @@ pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freeze
         let left = times.filter(|due| !is_counted(due));
         unsent.extend(left.filter_map(|due| Some(Unsent { due, answered: answered(due)?, witness })));
     };
-    let samples = Samples::among(sent.iter());
-    of_all.iter().for_each(|wait| add(wait, &samples, interval, &[]));
     // Our other clients take over the requests of a frozen node, but its users cannot. A database's client may.
     let nodes = record.plan.roles.first().filter(|role| role.is_own).map_or(0, |role| role.nodes.len());
+    // The samples of each node say how it fares. Together, those of a quick one would cover for a frozen one.
+    if nodes > 1 && record.has_steady_client {
+        of_all.clear();
+    }
+    let samples = Samples::among(sent.iter());
+    of_all.iter().for_each(|wait| add(wait, &samples, interval, &[]));
     for node in (0..nodes).filter(|_| nodes > 1) {
         let its_clients = (node..clients).step_by(nodes).count();
         let is_at_node = |request: &Request<'_>| request.client as usize % nodes == node;
