@@ -52,7 +52,7 @@ pub mod baseline {
 }
 
 /// Whether a part fails more often than it did.
-pub(crate) mod shares {
+pub mod shares {
     /// A sample is worse if its share of failures has grown by this factor, and by this much more.
     pub(crate) const GROWTH: f64 = 1.5;
     pub(crate) const MARGIN: f64 = 0.04;
@@ -61,7 +61,7 @@ pub(crate) mod shares {
     /// So many answers in a row show that a part works. One that fails a fifth of its requests gives them once in 800.
     pub(crate) const FULL_STREAK: u64 = 30;
     /// A part that has failed while others worked must give at least so many.
-    pub(crate) const STREAK_OF_SUSPECT: u64 = 10;
+    pub const STREAK_OF_SUSPECT: u64 = 10;
     /// After a relapse, a streak must be this many times too long to be luck.
     pub(crate) const ODDS_AGAINST_LUCK: f64 = 1000.0;
     /// So many requests show a share of failures.

@@ -28,13 +28,25 @@ impl Wording {
     }
 
     pub(crate) fn is_rate_limit(&self) -> bool {
-        let has_words = || self.words.contains("rate limit") || self.words.contains("too many requests");
-        self.status().map_or_else(has_words, |status| status == 429)
+        match self.status() {
+            // Some APIs forbid the requests beyond a quota.
+            Some(403) => self.has_any(&["rate limit", "too many requests", "quota"]),
+            Some(status) => status == 429,
+            None => self.has_any(&["rate limit", "too many requests"]),
+        }
     }
 
-    /// A pool or a queue can be "full" because it is stuck, so that word is not enough.
+    /// A pool or a queue can be "full" because it is stuck, so such words count only if the status blames the request.
     pub(crate) fn is_lack_of_space(&self) -> bool {
-        matches!(self.status(), Some(413 | 507)) || self.words.contains("too large")
+        match self.status() {
+            Some(413 | 507) => true,
+            Some(400 | 403) => self.has_any(&["too large", "too many", "maximum", "limit", "quota", "full"]),
+            _ => self.has_any(&["too large"]),
+        }
+    }
+
+    fn has_any(&self, phrases: &[&str]) -> bool {
+        phrases.iter().any(|phrase| self.words.contains(phrase))
     }
 }
 

@@ -135,6 +135,8 @@ pub enum Exhausted {
     RateLimit,
     /// The space in a collection, or in one answer.
     Space,
+    /// Perhaps the same: the reads of a list began to fail without a fault.
+    Listing,
 }
 
 /// What the counts of the parts depend on, besides the history.
@@ -226,11 +228,11 @@ pub struct PartSeen {
     pub service_before_faults: Counts,
     /// Until the last fault was healed.
     pub before_healing: Counts,
-    /// The latest after that.
+    /// The latest after that, without a first outage that has ended.
     pub since_healing: Counts,
     /// The same for all other requests.
     pub(crate) others_since_healing: Counts,
-    /// The later half of `since_healing`.
+    /// Those of `since_healing` that are in the later half of the requests since healing.
     pub lately: Counts,
     /// From the first answer since healing until the last failure.
     pub relapses: Counts,

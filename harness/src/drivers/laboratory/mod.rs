@@ -80,6 +80,14 @@ fn a_part_that_comes_back_just_before_the_limit_is_not_accused() {
     assert!(trial.grade() == Grade::Right, "{trial}");
 }
 
+#[test]
+fn the_outage_of_a_part_that_comes_back_late_does_not_add_to_its_steady_errors() {
+    for seed in [4_000_857, 4_002_514] {
+        let trial = Trial::of(seed);
+        assert_ne!(trial.results.exit_code, NOT_RECOVERED, "{trial}");
+    }
+}
+
 /// Returns a run in which only the counts of a part show that the system has not recovered.
 fn with_broken_part() -> Trial {
     let is_partly_broken = |seed: &u64| {

@@ -1,4 +1,4 @@
-//! Lets some clients of existing servers connect anew, as the processes of an application come and go.
+//! Lets clients connect anew, as the processes of an application come and go.
 //!
 //! A balancer or a name can send new connections elsewhere than the old ones, and a server can refuse them.
 
@@ -21,35 +21,48 @@ struct Connection {
     locks: u32,
 }
 
-/// The connections of the first threads.
 #[derive(Default)]
-pub(in crate::engine) struct Renewal(Vec<Connection>);
+pub(in crate::engine) struct Renewal {
+    /// Those of the first threads, which are replaced when they are old.
+    connections: Vec<Connection>,
+    /// Whether every operation of every thread gets a new one instead.
+    is_constant: bool,
+}
+
+/// The user's program or operations, a watch and a leader's term may need their session.
+fn needs_session(plan: &Plan) -> bool {
+    let is_of_session = |it| [Capability::Watch, Capability::Election].contains(it);
+    plan.has_client_program() || plan.custom.is_some() || plan.workload.requires().iter().any(is_of_session)
+}
 
 impl Renewal {
+    /// Returns `None` unless the user's service is under test, and may get a connection for each operation.
+    pub(in crate::engine) fn constant(plan: &Plan) -> Option<Self> {
+        let is_own = plan.has_own_code() && !plan.backend.kind().capabilities().is_shared();
+        let is_stateless = !needs_session(plan) && plan.scenarios.is_none() && !plan.workload.takes_turns();
+        (is_own && is_stateless && plan.may_connect_further())
+            .then(|| Renewal { connections: Vec::new(), is_constant: true })
+    }
+
+    /// Returns the clients of running servers that connect anew throughout a run.
     pub(in crate::engine) fn of(plan: &Plan) -> Self {
-        // The user's operations, a watch and a leader's term may need their session.
-        let needs_session = plan.custom.is_some()
-            || plan
-                .workload
-                .requires()
-                .iter()
-                .any(|it| [Capability::Watch, Capability::Election].contains(it));
-        if plan.endpoints.is_empty() || plan.has_client_program() || needs_session {
+        if plan.endpoints.is_empty() || needs_session(plan) {
             return Renewal::default();
         }
         let usual = (plan.concurrency / 2).clamp(1, RENEWING_CLIENTS) as usize;
         // Each front needs one, if that leaves a client that keeps its connection.
         let fronts = Some(plan.fronts.len()).filter(|count| *count < plan.concurrency as usize);
-        Renewal(vec![Connection::default(); usual.max(fronts.unwrap_or(0))])
+        let connections = vec![Connection::default(); usual.max(fronts.unwrap_or(0))];
+        Renewal { connections, is_constant: false }
     }
 
     pub(in crate::engine) fn clients(&self) -> Vec<u32> {
-        (0..self.0.len() as u32).collect()
+        (0..self.connections.len() as u32).collect()
     }
 
     /// Takes each completion, and returns whether the thread goes on with a new client.
     pub(super) fn is_due(&mut self, thread: u32, completion: &Event) -> bool {
-        let Some(connection) = self.0.get_mut(thread as usize) else { return false };
+        let Some(connection) = self.connections.get_mut(thread as usize) else { return self.is_constant };
         connection.operations += 1;
         match (completion.event_type, completion.f.as_str()) {
             (EventType::Ok, "acquire") => connection.locks += 1,

@@ -33,14 +33,18 @@ pub(super) fn is_needed_for(limits: &[Limit]) -> bool {
 }
 
 impl Plan {
+    /// A server may take no further connection, and the timeouts there must not be held against it.
+    pub(crate) fn may_connect_further(&self) -> bool {
+        self.concurrency > 1 && self.fail_on_timeout.is_none()
+    }
+
     /// Returns `None` unless the run limits outages or latency, and its requests may overlap.
     pub(crate) fn steady_client(&self) -> Option<SteadyPlan> {
         let needs_sessions = self.custom.is_some()
             || self.scenarios.is_some()
             || self.workload.takes_turns()
             || self.workload.requires().iter().any(|it| WITH_SESSIONS.contains(it));
-        // A server may take no further connection, and the timeouts there must not be held against it.
-        let may_connect = self.concurrency > 1 && self.fail_on_timeout.is_none();
+        let may_connect = self.may_connect_further();
         if !self.gathers_evidence || !is_needed_for(&self.limits) || needs_sessions || !may_connect {
             return None;
         }

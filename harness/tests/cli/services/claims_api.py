@@ -12,6 +12,7 @@ SESSION = f"session=s{time.time_ns()}"
 requests = itertools.count()
 reads = itertools.count()
 logins = itertools.count()
+connections = itertools.count()
 has_lost_db = False
 allowed_at = 0
 
@@ -62,6 +63,13 @@ def refuses(is_change):
 
 
 class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1" if FLAW.startswith("process") else "HTTP/1.0"
+
+    def setup(self):
+        super().setup()
+        # Two processes share the port, and one of them never connects to Redis again.
+        self.is_fragile = FLAW.startswith("process") and next(connections) % 2 == 1
+
     def reply(self, status, body="", **headers):
         self.send_response(status)
         for name, value in {"Content-Length": len(body), **headers}.items():
@@ -84,6 +92,8 @@ class Handler(BaseHTTPRequestHandler):
             return self.reply(429)
         if FLAW == "full" and is_change and next(requests) >= 60:
             return self.reply(507)
+        if self.is_fragile and has_lost_db and not (is_change and FLAW == "process-reads"):
+            return self.reply(500, Connection="close")
         try:
             # A standby, too, notices that Redis is gone.
             ask("SCARD orders")

@@ -10,7 +10,7 @@ use crate::evidence::thresholds::asking::{
     MAX_EXTENSIONS, MAX_ROUNDS, MAX_TIME_FOR_THEM, MIN_REQUESTS, MIN_SLOW_RATE, PAST_THE_LIMIT, SLOW_BATCHES,
     STREAK_DIVISOR,
 };
-use crate::evidence::thresholds::shares::STREAK_OF_SUSPECT;
+use crate::evidence::thresholds::shares::{FULL_STREAK, STREAK_OF_SUSPECT};
 use crate::record::recovery_wait::{ClientsSeen, Counted};
 
 /// What a run wants to know about its parts.
@@ -24,17 +24,22 @@ pub struct Questions<'a> {
     pub time_limit: Duration,
     /// Whether each address owes a streak of reads, which the run adds because the load sends few.
     pub doubts_reads: bool,
+    /// Whether new connections may reach other processes than the kept ones.
+    pub doubts_connections: bool,
 }
 
 impl Questions<'_> {
     /// Returns whether more requests could settle the claim of a part.
     pub fn are_open(&self, ledger: &Ledger, now: u64) -> bool {
-        let for_requests = Duration::from_secs_f64((MIN_REQUESTS / self.rate).min(MAX_TIME_FOR_THEM));
-        let for_streak = for_requests.max(self.time_limit / STREAK_DIVISOR).as_nanos() as u64;
-        let demands =
-            if now < ledger.asked_again_at() + for_streak { Demands::Streak } else { Demands::Answer };
+        let is_early = now < ledger.asked_again_at() + self.time_for_streak();
+        let demands = if is_early { Demands::Streak } else { Demands::Answer };
         self.doubts_reads && ledger.has_few_good_reads(self.exempt)
             || ledger.is_open(demands, self.exempt, now)
+    }
+
+    fn time_for_streak(&self) -> u64 {
+        let for_requests = Duration::from_secs_f64((MIN_REQUESTS / self.rate).min(MAX_TIME_FOR_THEM));
+        for_requests.max(self.time_limit / STREAK_DIVISOR).as_nanos() as u64
     }
 
     /// Returns whether further reads at the address of this client would say more about it.
@@ -50,6 +55,8 @@ impl Questions<'_> {
 pub enum PartsNeed {
     /// The load, while the [`Questions`] are open, and at most until this time.
     Requests { until: u64 },
+    /// So many requests, or those that fit before this time. From now on, each one has a connection of its own.
+    NewConnections { count: u64, until: u64 },
     /// The calls of kept library objects that have been open since this time or longer. A later one may still return.
     OpenCalls { timed_out_by: u64 },
     /// So many requests at a lower rate, because our own load can use up the burst of a rate limit.
@@ -77,13 +84,15 @@ pub struct Asking<'a> {
     end: u64,
     stage: Stage,
     counted_at: u64,
+    has_connected_anew: bool,
 }
 
 impl<'a> Asking<'a> {
     /// Begins at `now`.
     pub fn new(questions: Questions<'a>, limit: Duration, now: u64) -> Self {
         let limit = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX).saturating_add(PAST_THE_LIMIT);
-        Asking { questions, limit, end: now.saturating_add(limit), stage: Stage::Rounds(0), counted_at: now }
+        let end = now.saturating_add(limit);
+        Asking { questions, limit, end, stage: Stage::Rounds(0), counted_at: now, has_connected_anew: false }
     }
 
     /// Returns the next need, once the previous one is served. What the parts have shown goes into `seen`.
@@ -93,6 +102,12 @@ impl<'a> Asking<'a> {
         let (stage, need) = match self.stage {
             Stage::Rounds(done) if done == 0 || self.needs_round(done, ledger, now) => {
                 (Stage::Rounds(done + 1), Some(PartsNeed::Requests { until: self.end }))
+            }
+            // A client connects anew after an error, so behind a balancer it ends up at a process that works.
+            Stage::Rounds(_) if self.needs_new_connections(ledger, now) => {
+                self.has_connected_anew = true;
+                let until = now.saturating_add(self.questions.time_for_streak());
+                (Stage::Rounds(1), Some(PartsNeed::NewConnections { count: FULL_STREAK, until }))
             }
             Stage::Rounds(_) => (Stage::Assertions, None),
             Stage::Assertions => {
@@ -115,7 +130,10 @@ impl<'a> Asking<'a> {
             }
             Stage::Overload => {
                 let share = ledger.share_under_overload(exempt, self.counted_at).unwrap_or(0.0);
-                let rate = (share * self.questions.rate / 2.0).floor();
+                let half_of_served = |rate: f64| (share * rate / 2.0).floor();
+                // Too few clients keep the load below its rate.
+                let by_pace = half_of_served(ledger.pace()).max(MIN_SLOW_RATE);
+                let rate = half_of_served(self.questions.rate).min(by_pace);
                 (if rate < MIN_SLOW_RATE { Stage::Over } else { Stage::Slowly(0, rate) }, None)
             }
             Stage::Slowly(done, _) if ledger.streak(exempt, now) < SLOW_BATCHES[..done].iter().sum() => {
@@ -132,6 +150,14 @@ impl<'a> Asking<'a> {
         };
         self.stage = stage;
         need.or_else(|| self.next(ledger, now, seen))
+    }
+
+    /// They come last, because they would erase a flaw that belongs to a kept connection.
+    fn needs_new_connections(&self, ledger: &Ledger, now: u64) -> bool {
+        self.questions.doubts_connections
+            && !self.has_connected_anew
+            && now < self.end
+            && !self.questions.are_open(ledger, now)
     }
 
     fn needs_round(&self, done: u32, ledger: &Ledger, now: u64) -> bool {

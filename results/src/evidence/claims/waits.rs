@@ -61,6 +61,14 @@ impl ClientsSeen {
         is_broken && self.served_at_rate.is_none() || !calls::forgotten(&self.open_calls, log).is_empty()
     }
 
+    /// Returns whether the data of the load, and no fault, may be why requests still fail.
+    pub(crate) fn is_overfilled(&self) -> bool {
+        let part = parts::worst(self.parts.as_deref().unwrap_or_default());
+        let is_full = self.exhausted.is_some_and(|it| it != Exhausted::RateLimit);
+        part.is_some_and(|it| it.is_outgrown && it.standing() != Standing::Broken)
+            || is_full && (part.is_some() || !self.are_served())
+    }
+
     fn conclusion(&self, waited: Option<f64>, log: &NemesisLog) -> Recovery {
         let ClientsSeen { clients, unserved, unasked, down, .. } = self;
         let (recovered, reason) = match self.are_served() {
@@ -104,8 +112,8 @@ impl ClientsSeen {
         if is_broken && self.down.damaged.is_empty() {
             let reason = part?.reason();
             // The errors of a rate limit never count against a part, so they excuse none.
-            if self.exhausted == Some(Exhausted::Space) {
-                return Some((None, format!("{reason}; {}", Exhausted::Space.describe())));
+            if let Some(exhausted) = self.exhausted.filter(|it| *it != Exhausted::RateLimit) {
+                return Some((None, format!("{reason}; {}", exhausted.describe())));
             }
             let Some(rate) = self.served_at_rate else { return Some((Some(false), reason)) };
             let doubt = "That is a rate limit, or capacity that a fault has cost; run it with `--faults none` to see which";
@@ -139,6 +147,10 @@ impl Exhausted {
             }
             Exhausted::Space => {
                 "the errors say that the data is too large, and the load may have made it so; lower --rate or \
+                 --time-limit"
+            }
+            Exhausted::Listing => {
+                "that began without a fault, and the load may have made the list too long; lower --rate or \
                  --time-limit"
             }
         }

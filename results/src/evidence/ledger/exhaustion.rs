@@ -1,10 +1,10 @@
-//! Notices that most of the latest errors name something that the load itself uses up. No fault is to blame for that.
+//! Notices that the latest errors come from something that the load itself uses up. No fault is to blame for that.
 
 use std::collections::VecDeque;
 
 use checkers::Extra;
 
-use crate::evidence::thresholds::shares::{MANY_FAILURES, SAMPLE};
+use crate::evidence::thresholds::shares::{MANY_FAILURES, MIN_FAILURES, SAMPLE};
 use crate::evidence::wording::Wording;
 use crate::record::recovery_wait::Exhausted;
 
@@ -16,23 +16,48 @@ pub(super) struct Exhaustion {
     /// The latest errors, each with the time at which its request was sent.
     errors: VecDeque<(u64, Option<Exhausted>)>,
     has_lost_space: bool,
+    has_had_fault: bool,
+    /// Of the reads since the last one that returned a list, those that got an HTTP error before the first fault.
+    failed_listings: Option<u64>,
+    /// Whether the latest change has succeeded.
+    takes_changes: bool,
 }
 
 impl Exhaustion {
     pub(super) fn note_fault(&mut self, class: &str) {
+        self.has_had_fault = true;
         self.has_lost_space |= FAULTS_OF_SPACE.contains(&class);
     }
 
-    pub(super) fn note_error(&mut self, sent_at: u64, fields: Option<&Extra>) {
+    pub(super) fn note_success(&mut self, is_change: bool, is_list: bool) {
+        if is_change {
+            self.takes_changes = true;
+        } else {
+            self.failed_listings = is_list.then_some(0);
+        }
+    }
+
+    pub(super) fn note_error(&mut self, sent_at: u64, is_change: bool, fields: Option<&Extra>) {
         let wording = Wording::of(fields);
+        if is_change {
+            self.takes_changes = false;
+        } else if let Some(count) = &mut self.failed_listings {
+            *count += u64::from(!self.has_had_fault && wording.status().is_some());
+        }
         let is_full = wording.is_lack_of_space() && !self.has_lost_space;
         let named = wording.is_rate_limit().then_some(Exhausted::RateLimit);
         self.errors.push_back((sent_at, named.or(is_full.then_some(Exhausted::Space))));
         self.errors.drain(..self.errors.len().saturating_sub(SAMPLE as usize));
     }
 
-    /// Returns what three quarters of the errors name, of the requests that were sent since this time.
     pub(super) fn since(&self, time: u64) -> Option<Exhausted> {
+        // A gateway refuses an answer that is too long with an error that names no cause.
+        let is_too_long = self.takes_changes && self.failed_listings.is_some_and(|it| it >= MIN_FAILURES);
+        self.named_since(time).or(is_too_long.then_some(Exhausted::Listing))
+    }
+
+    /// Returns what three quarters of the errors name, of the requests that were sent since this time.
+    fn named_since(&self, time: u64) -> Option<Exhausted> {
         let errors = || self.errors.iter().filter(|(sent_at, _)| *sent_at >= time);
         [Exhausted::RateLimit, Exhausted::Space].into_iter().find(|kind| {
             let count = errors().filter(|(_, named)| *named == Some(*kind)).count();
@@ -57,16 +82,39 @@ mod tests {
                 &["HTTP 507", "HTTP 413", "HTTP 500: response too large", "HTTP 503"],
                 Some(Exhausted::Space),
             ),
+            ("kill", &["HTTP 403: Quota exceeded for this project"], Some(Exhausted::RateLimit)),
+            ("kill", &["HTTP 400: maximum number of items reached"], Some(Exhausted::Space)),
+            ("kill", &["HTTP 403: log in first"], None),
             ("kill", &["HTTP 503: the pool is full"], None),
             ("disk", &["HTTP 507"], None),
         ] {
             let mut exhaustion = Exhaustion::default();
             exhaustion.note_fault(fault);
             for (time, error) in (0..100).zip(errors.iter().cycle()) {
-                exhaustion.note_error(time, Some(&ErrorCause::Unserved.error(*error).into_fields()));
+                exhaustion.note_error(time, true, Some(&ErrorCause::Unserved.error(*error).into_fields()));
             }
             assert_eq!(exhaustion.since(0), expected, "{fault} {errors:?}");
             assert_eq!(exhaustion.since(95), None);
+        }
+    }
+
+    #[test]
+    fn a_list_is_too_long_only_if_its_reads_alone_began_to_fail_without_a_fault() {
+        for (error, has_fault, takes_changes, expected) in [
+            ("HTTP 502", false, true, Some(Exhausted::Listing)),
+            ("HTTP 502", true, true, None),
+            ("HTTP 502", false, false, None),
+            ("timeout", false, true, None),
+        ] {
+            let fields = ErrorCause::Unserved.error(error).into_fields();
+            let mut exhaustion = Exhaustion::default();
+            exhaustion.note_success(true, false);
+            exhaustion.note_success(false, true);
+            if has_fault {
+                exhaustion.note_fault("kill");
+            }
+            (0..5).for_each(|time| exhaustion.note_error(time, time == 4 && !takes_changes, Some(&fields)));
+            assert_eq!(exhaustion.since(0), expected, "{error} {has_fault} {takes_changes}");
         }
     }
 }

@@ -307,7 +307,9 @@ impl Ledger {
             self.note_success(event, address, is_change);
             self.served_changes += u64::from(is_change);
             let is_calm = self.in_force.is_empty() && from >= self.healed_at;
-            if is_calm && !is_change && event.is_list() {
+            let is_list = !is_change && event.is_list();
+            self.exhaustion.note_success(is_change, is_list);
+            if is_calm && is_list {
                 self.growth.note(event.time.saturating_sub(from), self.served_changes);
             }
         }
@@ -346,7 +348,7 @@ impl Ledger {
         cell.recent.push_back(Answer { from, to: event.time.max(from), sighting });
         if !sighting.is_answer() {
             cell.last_error = Some(shorten(&wording::text(fields), MAX_ERROR_CHARS));
-            self.exhaustion.note_error(from, fields);
+            self.exhaustion.note_error(from, is_change, fields);
         }
     }
 

@@ -7,8 +7,11 @@ use checkers::internal::cold;
 
 use super::Ledger;
 use super::cell::{Answer, Cell, Side};
+use crate::evidence::claims::sample::Sample;
 use crate::evidence::measure::ProgressMeasure;
+use crate::evidence::thresholds::SECOND;
 use crate::evidence::thresholds::ledger::{INTERVALS, RECENT, SLOW_LIST_PART};
+use crate::evidence::thresholds::shares::{MOSTLY, PROOF_OF_SHARE, STREAK_OF_SUSPECT};
 use crate::record::recovery_wait::{Counts, PartSeen};
 
 impl Ledger {
@@ -125,13 +128,28 @@ impl Ledger {
         in_service
     }
 
-    fn see(&self, cells: &[&Cell], now: u64) -> PartSeen {
+    /// Returns the answers since healing, in order, and the time from which they count.
+    fn latest(&self, cells: &[&Cell]) -> (Vec<Answer>, u64) {
         // A busy cell has forgotten its older answers, so those of the others do not count either.
         let full = cells.iter().filter(|cell| cell.recent.len() == RECENT);
         let since = full.map(|cell| cell.recent[0].from).fold(self.healed_at, u64::max);
         let mut answers = Vec::from_iter(cells.iter().flat_map(|cell| cell.since(since)));
         cold::sort_by_key(&mut answers, |answer| answer.from);
-        let count = |answers: &[Answer]| answers.iter().map(|answer| answer.sighting).collect::<Counts>();
+        (answers, since)
+    }
+
+    /// Returns how many requests a second the clients have sent lately.
+    pub(crate) fn pace(&self) -> f64 {
+        let (answers, _) = self.latest(&Vec::from_iter(self.cells.values()));
+        let lately = &answers[answers.len() / 2..];
+        let span = lately.first().zip(lately.last()).map_or(0, |(first, last)| last.from - first.from);
+        lately.len() as f64 * SECOND as f64 / span.max(1) as f64
+    }
+
+    fn see(&self, cells: &[&Cell], now: u64) -> PartSeen {
+        let (answers, since) = self.latest(cells);
+        let outage = first_outage(&answers);
+        let lately = &answers[outage.max(answers.len() / 2)..];
         let all: Counts = cells.iter().map(|cell| cell.all).sum();
         let first_answer = answers.iter().position(|it| it.sighting.is_answer()).unwrap_or(answers.len());
         let after_failures =
@@ -145,8 +163,8 @@ impl Ledger {
             at_first: cells.iter().map(|cell| cell.at_first).sum(),
             before_faults: cells.iter().map(|cell| cell.before_faults()).sum(),
             before_healing: all.without(count(&answers)),
-            since_healing: count(&answers),
-            lately: count(&answers[answers.len() / 2..]),
+            since_healing: count(&answers[outage..]),
+            lately: count(lately),
             relapses: count(relapses),
             streak_between_relapses: streaks.map(|it| count(it).answers()).max().unwrap_or(0),
             streak_before_relapse: cells
@@ -154,7 +172,7 @@ impl Ledger {
                 .filter_map(|cell| cell.streak_to_outlast(self.healed_at))
                 .reduce(u64::saturating_add),
             streak: count(&answers[after_failures..]).answers(),
-            is_slow: self.is_only_slow(&answers[answers.len() / 2..]),
+            is_slow: self.is_only_slow(lately),
             is_outgrown: self.is_outgrown(cells, since),
             is_asked: self.is_asked(cells, all.total(), now),
             error: last_failing.and_then(|cell| cell.last_error.clone()),
@@ -204,4 +222,24 @@ impl Ledger {
         };
         now < last.to.max(self.healed_at).max(self.resumed_at).saturating_add(INTERVALS * usual + hang)
     }
+}
+
+fn count(answers: &[Answer]) -> Counts {
+    answers.iter().map(|answer| answer.sighting).collect()
+}
+
+/// Returns how many of the first requests fell into an outage that has ended. A part may come back late, so they say
+/// nothing about how well it works since. A few answers do not end an outage: a circuit breaker lets some pass.
+fn first_outage(answers: &[Answer]) -> usize {
+    let sample = |it: Counts| Sample { good: it.answers() as f64, bad: (it.total() - it.answers()) as f64 };
+    let all = count(answers);
+    let evidence = |length: usize| {
+        let first = count(&answers[..length]);
+        let later = all.without(first);
+        let has_ended = sample(later).share() < MOSTLY && sample(first).exceeds(sample(later));
+        has_ended.then(|| (length, sample(first).evidence_against(sample(later))))
+    };
+    let ends = (0..answers.len()).filter(|index| answers[*index].sighting.is_answer());
+    let best = ends.take(STREAK_OF_SUSPECT as usize).filter_map(evidence).max_by(|a, b| a.1.total_cmp(&b.1));
+    best.filter(|(_, evidence)| *evidence >= PROOF_OF_SHARE).map_or(0, |(length, _)| length)
 }

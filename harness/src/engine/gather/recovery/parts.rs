@@ -13,7 +13,10 @@ use super::until_settled::{Claims, UntilSettled};
 use crate::engine::gather::first_reads::rare_read;
 use crate::engine::gather::{Claim, Extension, HealedRun, Inquiry};
 use crate::engine::load::backlog::HeldBack;
-use crate::engine::load::{Load, LoadError};
+use crate::engine::load::{Load, LoadError, Renewal};
+
+/// A closed connection keeps its port for a minute. At this pace, they take less than half of the ports.
+const BETWEEN_CONNECTIONS: Duration = Duration::from_millis(5);
 
 struct Parts<'a> {
     phase: &'a RecoveryPhase<'a>,
@@ -24,6 +27,7 @@ struct Parts<'a> {
     /// Those that may explain the open calls.
     faults: NemesisLog,
     has_fewer_clients: bool,
+    connects_anew: bool,
 }
 
 impl Parts<'_> {
@@ -57,7 +61,20 @@ impl Inquiry for Parts<'_> {
             PartsNeed::Requests { until } => {
                 let limit = Duration::from_nanos(until.saturating_sub(recorder.now()));
                 let mut requests = UntilSettled::new(&mut self.requests, self.claims, until);
-                self.phase.run_for(limit, load, &mut requests, None).await
+                if self.connects_anew {
+                    self.phase.run_for(limit, load, &mut requests.delay(BETWEEN_CONNECTIONS), None).await
+                } else {
+                    self.phase.run_for(limit, load, &mut requests, None).await
+                }
+            }
+            PartsNeed::NewConnections { count, until } => {
+                load.renewal = Renewal::constant(plan).unwrap_or_default();
+                load.replace_clients()?;
+                self.connects_anew = true;
+                self.requests.doubt_again();
+                let limit = Duration::from_nanos(until.saturating_sub(recorder.now()));
+                let requests = (&mut self.requests).limit(count);
+                self.phase.run_for(limit, load, &mut requests.delay(BETWEEN_CONNECTIONS), None).await
             }
             PartsNeed::OpenCalls { timed_out_by } => {
                 self.note_open_calls(timed_out_by);
@@ -92,7 +109,14 @@ impl RecoveryPhase<'_> {
     ) -> Result<NemesisLog, LoadError> {
         let HealedRun { plan, runner, recorder, .. } = self.run;
         let doubts_reads = plan.has_own_code() && rare_read(plan).is_some();
-        let questions = Questions { exempt, rate: plan.rate, time_limit: plan.time_limit, doubts_reads };
+        let doubts_connections = Renewal::constant(plan).is_some();
+        let questions = Questions {
+            exempt,
+            rate: plan.rate,
+            time_limit: plan.time_limit,
+            doubts_reads,
+            doubts_connections,
+        };
         let claims = Claims { run: self.run, questions };
         let mut inquiry = Parts {
             phase: self,
@@ -102,6 +126,7 @@ impl RecoveryPhase<'_> {
             seen,
             faults: NemesisLog::default(),
             has_fewer_clients: false,
+            connects_anew: false,
         };
         self.run.gather(&mut inquiry, load).await?;
         let Parts { seen, faults, has_fewer_clients, .. } = inquiry;

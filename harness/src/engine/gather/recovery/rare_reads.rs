@@ -3,6 +3,7 @@
 //! While only reads are in doubt, the load slows down, because each element that it adds makes them longer.
 
 use checkers::Event;
+use results::internal::thresholds::shares::STREAK_OF_SUSPECT;
 use workloads::{Context, Generator, Next, Op, Thread};
 
 use super::until_settled::Claims;
@@ -21,6 +22,8 @@ pub(super) struct WithRareReads<'a, G> {
     read: Option<Op>,
     due: u64,
     sent: u32,
+    /// So many go out although the reads have shown that they work.
+    owed: u64,
     /// The load keeps every second operation.
     is_turn_of_load: bool,
     /// When the load may send its next operation, and when to look again whether its changes are in doubt.
@@ -37,10 +40,18 @@ impl<'a, G> WithRareReads<'a, G> {
             read,
             due: 0,
             sent: 0,
+            owed: 0,
             is_turn_of_load: false,
             load_due: 0,
             looks_at: 0,
         }
+    }
+
+    /// Doubts the reads again, because they will take another way.
+    pub(super) fn doubt_again(&mut self) {
+        self.owed = STREAK_OF_SUSPECT;
+        self.sent = 0;
+        self.due = 0;
     }
 
     /// Takes the time of each operation of the load.
@@ -57,7 +68,9 @@ impl<'a, G> WithRareReads<'a, G> {
 
     fn next_read(&mut self, ctx: &Context<'_>) -> Option<Next> {
         let read = self.read.as_ref().filter(|_| !self.is_turn_of_load && ctx.time >= self.due)?;
+        let owes_read = self.owed > 0;
         let needs_read = |thread: &&Thread| match thread {
+            Thread::Client(_) if owes_read => true,
             Thread::Client(client) => {
                 self.claims.run.recorder.ledger(|it| self.claims.questions.lack_reads_of(*client, it))
                     == Some(true)
@@ -66,6 +79,7 @@ impl<'a, G> WithRareReads<'a, G> {
         };
         let in_need = ctx.free.iter().find(needs_read)?;
         self.sent += 1;
+        self.owed -= u64::from(owes_read);
         // Reads at a broken address alone would look like an outage of all reads.
         let other =
             ctx.free.iter().find(|thread| self.sent.is_multiple_of(TURN_OF_OTHERS) && !needs_read(thread));

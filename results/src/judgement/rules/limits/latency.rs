@@ -2,7 +2,7 @@
 //!
 //! Only certain freezes can break the limit, and it is shown only if it holds with the possible ones too.
 
-use super::{Judged, Run, beside, nanoseconds};
+use super::{Judged, OVERFILLED, Run, beside, nanoseconds};
 use crate::evidence::service::latency::Latencies;
 use crate::evidence::service::unsent::Freezes;
 use crate::evidence::stalls::Stalls;
@@ -24,6 +24,8 @@ pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Judged {
     let (latency, index) = measured.worst();
     let status = if latency <= limit {
         LimitStatus::Kept
+    } else if run.is_overfilled() {
+        LimitStatus::Unproven
     } else if excess(run, &latencies, percentile, limit).is_some() {
         LimitStatus::Broken
     } else {
@@ -49,6 +51,9 @@ pub(super) fn judge(run: &Run<'_>, percentile: f64, ms: f64) -> Judged {
         let unsent = number(latencies.unsent.len() as u64);
         sentence +=
             &format!(". The total includes {unsent} that were due while the clients waited for answers");
+    }
+    if status == LimitStatus::Unproven {
+        sentence += &format!(", but {OVERFILLED}");
     }
     judged.saying(sentence, vec![witness.call])
 }

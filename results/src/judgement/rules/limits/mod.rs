@@ -25,12 +25,14 @@ use crate::record::limits::Limit;
 use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
+use crate::record::recovery_wait::ClientsSeen;
 use crate::record::stored_plan::StoredPlan;
 use crate::text::words::{clean, duration};
 
 pub(crate) const NAME: &str = LIMITS;
 const ALGORITHM: &str = "counting";
 const MAX_ERROR_BYTES: usize = 200;
+const OVERFILLED: &str = "the data that the load added may be the cause; lower --rate or --time-limit";
 
 /// What the limits are held against.
 struct Run<'a> {
@@ -45,6 +47,10 @@ impl Run<'_> {
     /// Returns the nodes that take requests from the clients.
     fn serving_nodes(&self) -> &[String] {
         self.service.serving_nodes()
+    }
+
+    fn is_overfilled(&self) -> bool {
+        ClientsSeen::of(self.log).is_some_and(|seen| seen.is_overfilled())
     }
 
     fn judge(&self, limit: &Limit) -> Vec<Judged> {

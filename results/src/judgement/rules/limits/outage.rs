@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Judged, Run, beside, nanoseconds};
+use super::{Judged, OVERFILLED, Run, beside, nanoseconds};
 use crate::evidence::answers::Class;
 use crate::evidence::service::outages::Outage;
 use crate::evidence::service::{Kind, Part, Request, entrances};
@@ -26,7 +26,13 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
         Judged::new(Limit::MaxOutage { ms }, status, text).over(from, to)
     };
     let is_proven = |outage: &Outage<'_>| stalls.remainder(outage.from, outage.to) > limit;
-    let too_long = outages.iter().rev().filter(|(_, it)| unthrottled_length(it) > limit && !it.may_be_chance);
+    let is_overfilled = run.is_overfilled();
+    let is_ours = |outage: &Outage<'_>| {
+        let are_reads = outage.requests.iter().all(|request| request.kind == Some(Kind::Read));
+        is_overfilled && (are_reads || outage.after.is_none())
+    };
+    let is_too_long = |it: &Outage<'_>| unthrottled_length(it) > limit && !it.may_be_chance && !is_ours(it);
+    let too_long = outages.iter().rev().filter(|(_, it)| is_too_long(it));
     // An operation is named only if no wider part has failed, and a place if it has failed for much longer.
     let worst = too_long.max_by_key(|(part, it)| {
         let length = it.to - it.from;
@@ -47,7 +53,8 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
     }
     let longest = outages.iter().max_by_key(|(_, outage)| (outage.at_most, outage.to - outage.from));
     if let Some((_, outage)) = longest.filter(|(_, outage)| outage.at_most > limit) {
-        let judged = unproven(outage.at_most, ms, &doubt(run, outage, limit));
+        let doubt = if is_ours(outage) { OVERFILLED.to_owned() } else { doubt(run, outage, limit) };
+        let judged = unproven(outage.at_most, ms, &doubt);
         return judged.over(outage.from, run.service.probable_end(outage));
     }
     let end = run.service.requests().last().map_or(0, |request| request.to);
