@@ -3,6 +3,7 @@
 //! While only reads are in doubt, the load slows down, because each element that it adds makes them longer.
 
 use checkers::Event;
+use rand::Rng;
 use results::internal::thresholds::shares::STREAK_OF_SUSPECT;
 use workloads::{Context, Generator, Next, Op, Thread};
 
@@ -24,6 +25,8 @@ pub(super) struct WithRareReads<'a, G> {
     sent: u32,
     /// So many go out although the reads have shown that they work.
     owed: u64,
+    /// Whether some reads follow each other. In strict turns with the load, a round robin sends all to one server.
+    is_irregular: bool,
     /// The load keeps every second operation.
     is_turn_of_load: bool,
     /// When the load may send its next operation, and when to look again whether its changes are in doubt.
@@ -41,15 +44,17 @@ impl<'a, G> WithRareReads<'a, G> {
             due: 0,
             sent: 0,
             owed: 0,
+            is_irregular: false,
             is_turn_of_load: false,
             load_due: 0,
             looks_at: 0,
         }
     }
 
-    /// Doubts the reads again, because they will take another way.
+    /// Doubts the reads again, because each request now has a new connection.
     pub(super) fn doubt_again(&mut self) {
         self.owed = STREAK_OF_SUSPECT;
+        self.is_irregular = true;
         self.sent = 0;
         self.due = 0;
     }
@@ -66,7 +71,7 @@ impl<'a, G> WithRareReads<'a, G> {
         }
     }
 
-    fn next_read(&mut self, ctx: &Context<'_>) -> Option<Next> {
+    fn next_read(&mut self, ctx: &mut Context<'_>) -> Option<Next> {
         let read = self.read.as_ref().filter(|_| !self.is_turn_of_load && ctx.time >= self.due)?;
         let owes_read = self.owed > 0;
         let needs_read = |thread: &&Thread| match thread {
@@ -83,12 +88,12 @@ impl<'a, G> WithRareReads<'a, G> {
         // Reads at a broken address alone would look like an outage of all reads.
         let other =
             ctx.free.iter().find(|thread| self.sent.is_multiple_of(TURN_OF_OTHERS) && !needs_read(thread));
-        let thread = other.unwrap_or(in_need);
-        if self.sent >= PROMPT_READS {
+        let thread = *other.unwrap_or(in_need);
+        self.is_turn_of_load = !self.is_irregular || ctx.rng.random_bool(0.5);
+        if self.sent >= PROMPT_READS && self.is_turn_of_load {
             self.due = ctx.time + INTERVAL;
         }
-        self.is_turn_of_load = true;
-        Some(Next::Invoke(*thread, read.clone()))
+        Some(Next::Invoke(thread, read.clone()))
     }
 }
 
