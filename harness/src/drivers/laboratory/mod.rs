@@ -88,6 +88,12 @@ fn the_outage_of_a_part_that_comes_back_late_does_not_add_to_its_steady_errors()
     }
 }
 
+#[test]
+fn a_standby_that_served_only_between_two_faults_is_not_accused() {
+    let trial = Trial::of(5_004_190);
+    assert!(trial.grade() == Grade::Right, "{trial}");
+}
+
 /// Returns a run in which only the counts of a part show that the system has not recovered.
 fn with_broken_part() -> Trial {
     let is_partly_broken = |seed: &u64| {

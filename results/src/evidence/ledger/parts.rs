@@ -102,6 +102,7 @@ impl Ledger {
             self.cells.keys().map(|(_, side)| *side).filter(|it| !is_exempt(it)).collect();
         let mut in_service = BTreeSet::new();
         let mut stopped = Vec::new();
+        let mut unknown = Vec::new();
         let mut successors = [0_usize; 2];
         for side in sides {
             let seen = self.see_side(side);
@@ -115,10 +116,14 @@ impl Ledger {
                 let was_standby =
                     !has_served && (side.1 || seen.before_faults.total() > 0 && !took_changes());
                 successors[usize::from(side.1)] += usize::from(was_standby);
-            } else if has_served || is_unknown {
+            } else if has_served {
                 stopped.push(side);
+            } else if is_unknown {
+                unknown.push(side);
             }
         }
+        // In a service with standbys, one that served only between two faults may have been one of them.
+        in_service.extend(unknown.into_iter().filter(|side| successors[usize::from(side.1)] == 0));
         for side in stopped {
             match &mut successors[usize::from(side.1)] {
                 0 => _ = in_service.insert(side),
