@@ -290,9 +290,11 @@ impl Work {
         }
     }
 
-    /// Returns how many acknowledged elements that were sent at `time` or later have not arrived.
-    pub(super) fn waiting_since(&self, time: u64) -> usize {
-        self.waiting.values().filter(|it| it.is_acknowledged && it.sent_at >= time).count()
+    /// Returns how many acknowledged elements that were sent at `time` or later have not arrived. If some of them
+    /// have, only those that were sent `before` a later time count, because the rest may be under way.
+    pub(super) fn left_waiting(&self, time: u64, before: u64) -> usize {
+        let end = if self.has_delivered(Since::sent(time)) { before } else { u64::MAX };
+        self.waiting.values().filter(|it| it.is_acknowledged && (time..end).contains(&it.sent_at)).count()
     }
 
     /// Returns the acknowledged elements that have not arrived, each with the time at which it was sent.
@@ -357,5 +359,27 @@ impl Work {
 
     pub(crate) fn has_open_attempt(&self) -> bool {
         self.workers.values().any(|worker| worker.open_attempts > 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use checkers::Process;
+
+    use super::*;
+
+    #[test]
+    fn the_latest_jobs_are_not_left_waiting_while_another_role_takes_the_earlier_ones() {
+        let mut work = Work::of(Some(Delivery::Jobs));
+        for job in [10_u32, 20, 90, 91, 92] {
+            let client = Process::client(0).unwrap();
+            work.note(
+                0,
+                &Event::new(job.into(), client, EventType::Ok, "submit", Value::from(i64::from(job))),
+            );
+        }
+        assert_eq!(work.left_waiting(5, 50), 5);
+        work.finish_job("worker-1", 10, 11, 12);
+        assert_eq!(work.left_waiting(5, 50), 1);
     }
 }

@@ -176,7 +176,8 @@ impl FaultRunner {
                 return TestResult::Undecided;
             }
             if has_jobs && began.elapsed() >= limit {
-                if self.parts.work().waiting_since(jobs_since) < MIN_JOBS as usize {
+                let by_half = self.recorder.now().saturating_sub(nanoseconds(limit / 2));
+                if self.parts.work().left_waiting(jobs_since, by_half) < MIN_JOBS as usize {
                     self.warn_of_untested(&silent, "Other roles took the new jobs");
                     return TestResult::Undecided;
                 }
