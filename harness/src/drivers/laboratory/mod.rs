@@ -94,6 +94,12 @@ fn a_standby_that_served_only_between_two_faults_is_not_accused() {
     assert!(trial.grade() == Grade::Right, "{trial}");
 }
 
+#[test]
+fn an_operation_that_was_not_tried_between_two_outages_does_not_join_them() {
+    let trial = Trial::of(5_006_555);
+    assert_ne!(trial.results.exit_code, INVALID, "{trial}");
+}
+
 /// Returns a run in which only the counts of a part show that the system has not recovered.
 fn with_broken_part() -> Trial {
     let is_partly_broken = |seed: &u64| {

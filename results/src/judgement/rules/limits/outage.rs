@@ -32,7 +32,8 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
         is_overfilled && (are_reads || outage.after.is_none())
     };
     let is_too_long = |it: &Outage<'_>| unthrottled_length(it) > limit && !it.may_be_chance && !is_ours(it);
-    let too_long = outages.iter().rev().filter(|(_, it)| is_too_long(it));
+    let is_own = |part: &Part<'_>, it: &Outage<'_>| part.f.is_none() || !joins_wider_ones(it, &outages);
+    let too_long = outages.iter().rev().filter(|(part, it)| is_too_long(it) && is_own(part, it));
     // An operation is named only if no wider part has failed, and a place if it has failed for much longer.
     let worst = too_long.max_by_key(|(part, it)| {
         let length = it.to - it.from;
@@ -76,6 +77,17 @@ pub(super) fn judge(run: &Run<'_>, ms: f64) -> Judged {
             Judged::new(Limit::MaxOutage { ms }, LimitStatus::Kept, text)
         }
     }
+}
+
+/// Returns whether the outage of one operation consists of outages that other operations had too. It was
+/// only not tried between them.
+fn joins_wider_ones(outage: &Outage<'_>, all: &[(Part<'_>, Outage<'_>)]) -> bool {
+    let f = outage.requests.first().map(|request| request.f);
+    let is_wider = |it: &&Outage<'_>| it.requests.iter().any(|request| Some(request.f) != f);
+    let of_service = all.iter().filter(|(part, _)| !part.is_place()).map(|(_, it)| it);
+    let wider = of_service.filter(|it| it.from <= outage.to && it.to >= outage.from).filter(is_wider);
+    let shared = BTreeSet::from_iter(wider.flat_map(|it| &it.requests).map(|request| request.call));
+    outage.requests.iter().all(|request| shared.contains(&request.call))
 }
 
 /// Returns the length without the share that a rate limit has refused. Other users have a limit of their own.
