@@ -70,7 +70,7 @@ fn live_an_api_node_that_refuses_changes_beside_its_peer_has_not_recovered() {
 #[test]
 fn live_a_broken_process_is_found_although_the_clients_have_left_it_for_its_peer() {
     for flaw in ["process", "process-reads"] {
-        let Some((_dir, ended)) = api(flaw, SHORT_LIMIT) else { return };
+        let Some((_dir, ended)) = api(flaw, "--recovery-limit 6s") else { return };
         assert_says(&ended.with_code(3), "before the faults");
     }
 }
@@ -191,7 +191,8 @@ fn live_a_quota_or_a_collection_that_the_load_has_used_up_is_no_failure_to_recov
     for (habit, reason) in [("quota", "a rate limit still refused"), ("full", "the data is too large")] {
         let Some(dir) = project("db-1") else { return };
         let flags = format!("--opt flaw={habit} -f none -t 2s -r 100 -c 2 --op-timeout 10s {SHORT_LIMIT}");
-        assert_says(&run(&dir, &format!("target.toml {flags} --max-outage 1s")).with_code(2), reason);
+        let load = "--min-operations 150 --max-outage 1s";
+        assert_says(&run(&dir, &format!("target.toml {flags} {load}")).with_code(2), reason);
     }
 }
 

@@ -106,7 +106,9 @@ impl<'a> Asking<'a> {
             // A client connects anew after an error, so behind a balancer it ends up at a process that works.
             Stage::Rounds(_) if self.needs_new_connections(ledger, now) => {
                 self.has_connected_anew = true;
-                let until = now.saturating_add(self.questions.time_for_streak());
+                self.end = after_limit;
+                let least = Duration::from_secs_f64(MAX_TIME_FOR_THEM).as_nanos() as u64;
+                let until = now.saturating_add(self.questions.time_for_streak().max(least));
                 (Stage::Rounds(1), Some(PartsNeed::NewConnections { count: FULL_STREAK, until }))
             }
             Stage::Rounds(_) => (Stage::Assertions, None),
@@ -156,8 +158,7 @@ impl<'a> Asking<'a> {
     fn needs_new_connections(&self, ledger: &Ledger, now: u64) -> bool {
         self.questions.doubts_connections
             && !self.has_connected_anew
-            && now < self.end
-            && !self.questions.are_open(ledger, now)
+            && !ledger.is_open(Demands::Answer, self.questions.exempt, now)
     }
 
     fn needs_round(&self, done: u32, ledger: &Ledger, now: u64) -> bool {
