@@ -100,6 +100,12 @@ fn an_operation_that_was_not_tried_between_two_outages_does_not_join_them() {
     assert_ne!(trial.results.exit_code, INVALID, "{trial}");
 }
 
+#[test]
+fn a_rare_part_with_three_steady_errors_is_asked_for_longer() {
+    let trial = Trial::of(5_009_864);
+    assert_ne!(trial.results.exit_code, NOT_RECOVERED, "{trial}");
+}
+
 /// Returns a run in which only the counts of a part show that the system has not recovered.
 fn with_broken_part() -> Trial {
     let is_partly_broken = |seed: &u64| {

@@ -82,7 +82,7 @@ impl Ledger {
         let is_suspect = |part: &PartSeen| part.is_open(Demands::Answer) && part.is_suspect();
         let mut broken = parts.iter().filter(|part| part.standing() == Standing::Broken).peekable();
         match broken.peek() {
-            Some(_) => broken.all(PartSeen::may_have_come_back),
+            Some(_) => broken.all(|part| part.may_have_come_back() || part.may_be_unlucky()),
             None => parts.iter().any(is_suspect),
         }
     }
@@ -178,6 +178,11 @@ impl PartSeen {
     /// Returns whether its failures seem to have ended, too recently for its counts to show that.
     fn may_have_come_back(&self) -> bool {
         self.streak >= STREAK_OF_SUSPECT && self.outlasts(self.streak_between_relapses)
+    }
+
+    /// Returns whether it answers too, and has so few failures that one of many rare parts can have them by chance.
+    fn may_be_unlucky(&self) -> bool {
+        self.since_healing.answers() > 0 && self.since_healing.failed < MANY_FAILURES
     }
 
     /// Frequent failures pass as steady errors only if the run saw them from its start.
