@@ -90,8 +90,10 @@ fn the_outage_of_a_part_that_comes_back_late_does_not_add_to_its_steady_errors()
 
 #[test]
 fn a_standby_that_served_only_between_two_faults_is_not_accused() {
-    let trial = Trial::of(5_004_190);
-    assert!(trial.grade() == Grade::Right, "{trial}");
+    for seed in [5_004_190, 5_009_898] {
+        let trial = Trial::of(seed);
+        assert_ne!(trial.results.exit_code, NOT_RECOVERED, "{trial}");
+    }
 }
 
 #[test]

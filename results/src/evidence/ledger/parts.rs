@@ -104,6 +104,7 @@ impl Ledger {
         let mut stopped = Vec::new();
         let mut unknown = Vec::new();
         let mut successors = [0_usize; 2];
+        let mut has_standby = [false; 2];
         for side in sides {
             let seen = self.see_side(side);
             let is_serving = seen.lately.served > 0;
@@ -116,14 +117,17 @@ impl Ledger {
                 let was_standby =
                     !has_served && (side.1 || seen.before_faults.total() > 0 && !took_changes());
                 successors[usize::from(side.1)] += usize::from(was_standby);
+                has_standby[usize::from(side.1)] |= was_standby;
             } else if has_served {
                 stopped.push(side);
             } else if is_unknown {
                 unknown.push(side);
+            } else {
+                has_standby[usize::from(side.1)] |= seen.before_faults.total() > 0;
             }
         }
         // In a service with standbys, one that served only between two faults may have been one of them.
-        in_service.extend(unknown.into_iter().filter(|side| successors[usize::from(side.1)] == 0));
+        in_service.extend(unknown.into_iter().filter(|side| !has_standby[usize::from(side.1)]));
         for side in stopped {
             match &mut successors[usize::from(side.1)] {
                 0 => _ = in_service.insert(side),
