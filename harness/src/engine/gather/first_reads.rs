@@ -12,7 +12,9 @@ const TURNS_OF_LOAD: u32 = 3;
 /// Returns the read that a run adds to its load, if it does.
 pub(super) fn rare_read(plan: &Plan) -> Option<Op> {
     let is_rare = plan.custom.is_none() && plan.workload.requires() == [Capability::Set];
-    let read = plan.workload.operations().into_iter().find(|it| is_rare && it.read_only)?;
+    // A database that others use too gets no more than `--rate`.
+    let may_add = plan.has_own_code() || !plan.backend.kind().capabilities().is_shared();
+    let read = plan.workload.operations().into_iter().find(|it| is_rare && may_add && it.read_only)?;
     Some(read.example)
 }
 
