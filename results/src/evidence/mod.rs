@@ -5,6 +5,7 @@
 //! | `ledger` | **start here**: the one fold over a history, which gives what each part has answered |
 //! | `claims` | what those answers show, and what a run still needs to ask |
 //! | `service` | the same answers with hindsight: outages and latencies |
+//! | `sample` | whether one share of failures is worse than another |
 //! | `thresholds` | every number that decides |
 //! | `answers`, `wording`, `overload` | the class of an answer, the words of an error, and the errors of too many clients |
 //! | `measure` | the operations that count as progress |
@@ -18,6 +19,7 @@ pub(crate) mod claims;
 pub(crate) mod ledger;
 pub(crate) mod measure;
 pub(crate) mod overload;
+pub(crate) mod sample;
 pub(crate) mod service;
 pub(crate) mod stalls;
 pub mod thresholds;

@@ -3,7 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `waits` | **start here**: what each kind of wait shows |
-//! | `parts`, `sample` | whether each operation and address works as it did before the faults |
+//! | `parts` | whether each operation and address works as it did before the faults |
 //! | `asking` | the requests that a run sends until that is settled |
 //! | `delivery` | whether a service has stopped delivering |
 //! | `calls` | the calls of a library that never returned |
@@ -13,7 +13,6 @@ pub(crate) mod asking;
 pub(crate) mod calls;
 pub(crate) mod delivery;
 pub(crate) mod parts;
-pub(crate) mod sample;
 pub(crate) mod unseen;
 mod waits;
 

@@ -2,8 +2,8 @@
 //!
 //! While a part is open, the run keeps asking. When the recovery limit has passed, the part stands as it is.
 
-use crate::evidence::claims::sample::Sample;
 use crate::evidence::ledger::Ledger;
+use crate::evidence::sample::Sample;
 use crate::evidence::thresholds::shares::{
     DECLINE, FULL_STREAK, LIKELY, MANY_FAILURES, MIN_FAILURES, MISSED, MOSTLY, NO_PROOF_POSSIBLE,
     ODDS_AGAINST_LUCK, OFTEN, PROOF_OF_SHARE, PROOF_OF_SILENCE, SAMPLE, STREAK_OF_SUSPECT, SUSPICION,

@@ -7,8 +7,8 @@ use checkers::internal::cold;
 
 use super::Ledger;
 use super::cell::{Answer, Cell, Side};
-use crate::evidence::claims::sample::Sample;
 use crate::evidence::measure::ProgressMeasure;
+use crate::evidence::sample::Sample;
 use crate::evidence::thresholds::SECOND;
 use crate::evidence::thresholds::ledger::{INTERVALS, RECENT, SLOW_LIST_PART};
 use crate::evidence::thresholds::shares::{MOSTLY, PROOF_OF_SHARE, STREAK_OF_SUSPECT};

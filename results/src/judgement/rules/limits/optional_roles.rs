@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::jobs::{Jobs, NEVER};
 use super::{Judged, Run, SECOND};
 use crate::evidence::answers::Class;
-use crate::evidence::claims::sample::Sample;
+use crate::evidence::sample::Sample;
 use crate::evidence::service::{Kind, Part, Request, success_times};
 use crate::evidence::stalls::Stalls;
 use crate::evidence::thresholds::optional_roles::{
