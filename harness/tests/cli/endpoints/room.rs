@@ -183,7 +183,7 @@ fn live_large_transactions_displace_little_of_a_cache() {
         return;
     };
     let fill = "eval redis.call('set',redis.call('incr','n'),string.rep('x',4000)) 0";
-    redis.request(&format!("-r 3000 {fill}"));
+    redis.request(&format!("-r 6000 {fill}"));
     let count = || redis.request("dbsize").parse::<u64>().unwrap();
     let before = count();
     let large = "-w append --opt max-steps=64 --opt writes-per-key=4 --rate 0 -t 2s --min-operations 50";
@@ -199,12 +199,12 @@ fn live_a_cache_is_not_driven_to_its_last_evictable_key() {
         return;
     };
     let fill = "eval redis.call('setex',redis.call('incr','n'),999,string.rep('x',4000)) 0";
-    redis.request(&format!("-r 3000 {fill}"));
+    redis.request(&format!("-r 6000 {fill}"));
     let dir = TestDir::new();
     let mut running = start(&dir, &format!("redis --endpoint {} -w set --rate 200", redis.address()));
     await_writes(&dir, &mut running);
     // Only the last 40 keys still expire.
-    redis.request("-r 2960 eval redis.call('persist',redis.call('incr','m')) 0");
+    redis.request("-r 5960 eval redis.call('persist',redis.call('incr','m')) 0");
     assert_says(&running.end_within(LIMIT).with_code(2).stdout, "to leave room on");
     // At the average size of all keys, these would seem to be much room.
     redis.request("-r 1000 eval redis.call('setex',redis.call('incr','n'),999,'x') 0");
