@@ -30,7 +30,8 @@ pub(super) struct Batch<'h> {
 impl<'h> Batch<'h> {
     /// Returns `None` for other operations.
     pub(super) fn of(operation: &Operation<'h>) -> Result<Option<Self>, DecodeError> {
-        let (f, request) = (operation.invocation.f.as_str(), operation.invocation.value);
+        let f = operation.invocation.f.as_str();
+        let request = operation.invocation.value;
         if ![TRANSACT, CONSUME, COMMIT].contains(&f) {
             return Ok(None);
         }

@@ -21,7 +21,8 @@ pub(super) fn find(history: &History) -> Option<Finding> {
     let mut reached: HashMap<ValueRef<'_>, (usize, usize)> = HashMap::new();
     let mut open = Vec::new();
     for operation in history.operations() {
-        let (call, request) = (operation.call, operation.invocation.value);
+        let call = operation.call;
+        let request = operation.invocation.value;
         let batch = Batch::of(&operation).ok()?.unwrap_or_default();
         senders.extend(batch.sends.iter().map(|it| ((it.key, it.message), call)));
         let Some((ret, answer)) = operation.completion.filter(|_| operation.status() == OpStatus::Ok) else {

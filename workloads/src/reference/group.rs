@@ -40,7 +40,8 @@ impl State {
         if bounds(consumed).any(|(key, first, _)| first != self.committed(key)) {
             return Err(FENCED);
         }
-        let (mut offsets, mut changes) = (Vec::new(), commits(consumed));
+        let mut offsets = Vec::new();
+        let mut changes = commits(consumed);
         for (key, message) in sends.iter().filter_map(Value::as_pair) {
             let log = Log::Partition(key.clone());
             let own = changes.iter().filter(|it| matches!(it, Change::Append(other, _) if *other == log));
@@ -54,7 +55,8 @@ impl State {
 /// Returns each key of a batch with its first and last offset.
 fn bounds(batch: &Value) -> impl Iterator<Item = (&Value, i64, i64)> {
     batch.as_map().into_iter().flatten().filter_map(|(key, entries)| {
-        let (entries, offset) = (entries.as_list()?, |entry: &Value| entry.as_pair()?.0.as_int());
+        let entries = entries.as_list()?;
+        let offset = |entry: &Value| entry.as_pair()?.0.as_int();
         Some((key, offset(entries.first()?)?, offset(entries.last()?)?))
     })
 }

@@ -42,7 +42,8 @@ pub(super) fn table(key_type: KeyType) -> &'static str {
 impl Grammar {
     pub(in crate::clients) fn tables(&self, forms: &Forms) -> String {
         let create = |key_type: &KeyType| {
-            let (table, key) = (table(*key_type), self.key_columns[*key_type as usize]);
+            let table = table(*key_type);
+            let key = self.key_columns[*key_type as usize];
             let columns = format!("id {key} PRIMARY KEY, alias {key} NOT NULL, plain {key} NOT NULL");
             (self.create_table)(table, &columns)
         };
@@ -120,7 +121,8 @@ impl Row {
     }
 
     pub(super) fn update(&self, search: Search, edit: Edit, value: &str) -> Statement {
-        let (new, condition) = ((self.grammar.edited)(edit, "v", "?"), self.condition(search));
+        let new = (self.grammar.edited)(edit, "v", "?");
+        let condition = self.condition(search);
         Row::statement(format!("UPDATE {} SET v = {new} WHERE {condition}", self.table), &[value, &self.id])
     }
 

@@ -108,7 +108,8 @@ impl Batches {
                 Op::new(CONSUME, map([("keys", keys), ("rewind", rewind.into())]))
             }
             None if reads => {
-                let (key, logs) = (ctx.rng.random_range(0..self.sends.len()), lock(&self.logs));
+                let key = ctx.rng.random_range(0..self.sends.len());
+                let logs = lock(&self.logs);
                 logs.poll(key, logs.positions.get(&(thread, key)).copied().unwrap_or(0), None)
             }
             None if self.is_transactional => self.transaction(ctx, Value::Map(Default::default())),
@@ -188,7 +189,9 @@ impl Generator for Batches {
         else {
             return;
         };
-        let (is_ok, answer, mut logs) = (event.event_type == EventType::Ok, &event.value, lock(&self.logs));
+        let is_ok = event.event_type == EventType::Ok;
+        let answer = &event.value;
+        let mut logs = lock(&self.logs);
         match f.as_str() {
             CONSUME if is_ok && !messages(answer).is_empty() => {
                 member.batch = Some((event.process, answer.clone()))

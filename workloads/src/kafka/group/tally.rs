@@ -147,10 +147,12 @@ impl<'h> Tally<'h> {
 
     /// Notes a list of Jepsen's micro-operations, in which a member commits what it polls.
     fn steps(&mut self, operation: &Operation<'h>) {
-        let (status, is_member) = (operation.status(), self.subscribed.contains(&operation.process()));
+        let status = operation.status();
+        let is_member = self.subscribed.contains(&operation.process());
         let asked = operation.invocation.value.as_list();
         let answered = operation.completion.and_then(|(_, answer)| answer.value.as_list());
-        let (mut sent, mut polled) = (Vec::new(), Vec::new());
+        let mut sent = Vec::new();
+        let mut polled = Vec::new();
         for step in answered.or(asked).into_iter().flatten() {
             if let Some((_, key, message)) = step.as_triple() {
                 let placed = message.as_pair().map(|(offset, message)| (offset.as_int(), message));

@@ -61,7 +61,8 @@ fn a_message_counts_twice_only_if_both_transactions_have_committed() {
         ("once", sends, "info", READ, "valid"),
         ("once", sends, "info", seen, "processed-twice"),
     ] {
-        let (first, second) = (commit(1, both, more, end), commit(2, both, r#""sends":[]"#, "ok"));
+        let first = commit(1, both, more, end);
+        let second = commit(2, both, r#""sends":[]"#, "ok");
         let lines = [SENT, &consume(1, both), &first, &consume(2, both), &second, last];
         assert_eq!(judge(promise, &lines), expected, "{promise} {more} {end}");
     }
