@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use checkers::{EventType, History, Verdict};
 use model::key_group::{self, Layout};
+use model::system_state::Group;
 use serde::Serialize;
 
 use super::failure::Failure;
@@ -15,8 +16,10 @@ use crate::record::coverage::{CoverageVerdict, FaultCoverage};
 use crate::record::limits::Limit;
 use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::NemesisLog;
+use crate::record::reader::ReaderEvent;
 use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
+use crate::record::system_state::States;
 use crate::record::topology::ShardsEvent;
 use crate::record::user_tests::NO_WORKLOAD;
 use crate::record::witness_keys::WitnessKeysEvent;
@@ -25,6 +28,7 @@ use crate::text::words::{clean, counted, number};
 /// The results that say whether the run has tested enough.
 const OF_TESTING: [&str; 4] = [super::judge::RUN, SERVICE, HARNESS, room::NAME];
 const EVERY_SHARD: &str = "every shard reached";
+const FAULTS_ON_CONNECTIONS: [&str; 2] = ["partition", "network"];
 const MAX_EVIDENCE_BYTES: usize = 600;
 const MAX_NAME_BYTES: usize = 100;
 const MAX_UNSEEN: usize = 10;
@@ -70,6 +74,8 @@ pub(crate) fn all(
     claims.extend(unread_keys(history, log, plan));
     claims.extend(ShardsEvent::at(log, u64::MAX).map(|event| every_shard(&event, history, log)));
     claims.extend(WitnessKeysEvent::of(log).map(|keys| other_slots(&keys, log, results)));
+    claims.extend(older_data(log));
+    claims.extend(reader_under_faults(log, results));
     claims.push(recovered(results));
     if results.recovery.recovered == Some(true) {
         claims.extend(unseen::all(history, log, plan).iter().take(MAX_UNSEEN).map(of_unseen));
@@ -200,6 +206,22 @@ fn other_slots(keys: &WitnessKeysEvent, log: &NemesisLog, results: &RunResults) 
         kept => (Status::NotShown, format!("{kept} of {all} were found")),
     };
     Claim::new("keys on other slots", status, &evidence)
+}
+
+/// A hash of all keys needs the role `root`, and reads the whole database of a server that others use.
+fn older_data(log: &NemesisLog) -> Option<Claim> {
+    let Group::Etcd { voters, .. } = States::of(log)?.before.group else { return None };
+    let evidence = "the run compares only revisions; `etcdctl endpoint hashkv --cluster` compares the data";
+    let has_several = voters.is_none_or(|all| all.len() > 1);
+    has_several.then(|| Claim::new("equal older data on all members", Status::NotClaimed, evidence))
+}
+
+fn reader_under_faults(log: &NemesisLog, results: &RunResults) -> Option<Claim> {
+    log.marks_of::<ReaderEvent>().next()?;
+    let mut installed = results.coverage.faults.iter().filter(|fault| fault.installed > 0);
+    installed.find(|fault| FAULTS_ON_CONNECTIONS.contains(&fault.class.as_str()))?;
+    let evidence = "they act only on the connections of the workload";
+    Some(Claim::new("the reader under faults on connections", Status::NotClaimed, evidence))
 }
 
 fn recovered(results: &RunResults) -> Claim {

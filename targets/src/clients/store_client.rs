@@ -62,6 +62,11 @@ pub(crate) trait Directory: Send + Sync {
         None
     }
 
+    /// Returns whether applications use this address only for reads.
+    fn is_reader(&self, _address: &str) -> bool {
+        false
+    }
+
     /// Notes that a kept connection has led to a former primary.
     fn note_demoted_connection(&self) {}
 
@@ -253,6 +258,10 @@ impl StoreClient {
         let (mut tried, mut redirects, mut redirected) = (Vec::new(), 0, false);
         // The node that sent an `ASK`, and still owns the slot.
         let mut migrating = None;
+        self.drop_closed_connection();
+        if !self.is_connected() && self.is_last_resort(self.current) {
+            self.current = (self.current + 1) % self.nodes.len();
+        }
         loop {
             self.drop_closed_connection();
             let appointed = match self.go_to_appointed_primary(deadline).await {
@@ -296,7 +305,8 @@ impl StoreClient {
             let target =
                 target.filter(|(to, asking)| redirects < MAX_REDIRECTS && (*asking || !tried.contains(to)));
             let count = self.nodes.len();
-            let untried = (1..count).map(|step| (node + step) % count).find(|next| !tried.contains(next));
+            let untried = (1..count).map(|step| (node + step) % count).filter(|next| !tried.contains(next));
+            let untried = untried.min_by_key(|next| self.is_last_resort(*next));
             let next = target.map(|(to, _)| to).or(untried).filter(|_| !appointed);
             redirected = target.is_some();
             redirects += usize::from(redirected);
@@ -329,6 +339,13 @@ impl StoreClient {
         self.served.clear();
         self.drop_closed_connection();
         Ok(true)
+    }
+
+    /// A reader that has restarted without its settings claims to be primary. It gets writes only after a failover,
+    /// when no other server takes them.
+    fn is_last_resort(&self, node: usize) -> bool {
+        let directory = self.directory.as_ref().filter(|_| self.route == Route::Primary);
+        directory.zip(self.nodes.get(node)).is_some_and(|(known, server)| known.is_reader(&server.address))
     }
 
     fn remember(&mut self, key: &str, node: usize) {

@@ -116,6 +116,39 @@ fn a_reader_that_is_led_to_another_system_has_not_recovered() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn a_reader_that_leaves_its_primary_gets_no_writes() {
+    let Some(nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
+    let leave = || {
+        nodes[1].request("replicaof no one");
+        nodes[1].request("client kill type normal");
+    };
+    drill(&TestDir::new(), &with_reader(&nodes, &nodes[1].address()), leave).with_code(3);
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_reader_that_replaces_its_primary_gets_the_writes() {
+    let Some(mut nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
+    let args = format!("{} --opt promise=durable", with_reader(&nodes, &nodes[1].address()));
+    let fail_over = || {
+        assert_eq!(nodes[0].request("failover"), "OK");
+        nodes[0].await_replication();
+        nodes[0].server.kill();
+    };
+    drill(&TestDir::new(), &args, fail_over).with_code(0);
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn the_faults_of_a_run_claim_nothing_for_the_reader() {
+    let Some(nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
+    let faults = "-f network:delay=5ms --fault-interval 300ms";
+    let args = format!("{} {faults}", with_reader(&nodes, &nodes[1].address()));
+    assert_says(&drill(&TestDir::new(), &args, || ()).stdout, "not tested: the reader under faults");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn a_reader_that_refuses_reads_has_not_recovered() {
     let Some(nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     let forbid = || drop(nodes[1].request("acl setuser default -get"));

@@ -63,6 +63,8 @@ pub(crate) struct Room {
     early_stop: Option<String>,
     /// Whether a full server explains that the system did not recover.
     prevents_recovery: bool,
+    /// Whether the run left before it had seen all parts of the system again.
+    has_left: bool,
 }
 
 impl Room {
@@ -96,6 +98,7 @@ impl Room {
                 _ => continue,
             };
             let load = log.start_of(phase::LOAD).map_or(0, |start| time.saturating_sub(start));
+            room.has_left = log.start_of(phase::DONE).is_none();
             if missing_operations > 0 || !is_enough(load, log, plan) {
                 room.early_stop
                     .get_or_insert(format!("the run stopped after {}, because {cause}", duration(load)));
@@ -129,6 +132,10 @@ impl Room {
 
     /// A full server is right to refuse writes, so the system is not blamed for that.
     pub(crate) fn excuse(&self, recovery: Recovery) -> Recovery {
+        if self.has_left && recovery.recovered == Some(true) {
+            let reason = "the run left a full server before it had tested the recovery".to_owned();
+            return Recovery { recovered: None, reason, ..recovery };
+        }
         if self.prevents_recovery { Recovery { recovered: None, ..recovery } } else { recovery }
     }
 
@@ -154,6 +161,13 @@ fn is_enough(load: u64, log: &NemesisLog, plan: &StoredPlan) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_run_that_has_left_a_full_server_claims_no_recovery() {
+        let recovered = Recovery { recovered: Some(true), ..Recovery::default() };
+        let after = |has_left| Room { has_left, ..Room::default() }.excuse(recovered.clone()).recovered;
+        assert_eq!([false, true].map(after), [Some(true), None]);
+    }
 
     #[test]
     fn the_evictions_of_each_server_add_up() {

@@ -496,6 +496,10 @@ impl Directory for Arc<System> {
         self.known().refusals.get(&address).cloned()
     }
 
+    fn is_reader(&self, address: &str) -> bool {
+        self.reader().is_some_and(|reader| self.resolve(&reader) == address)
+    }
+
     fn note_demoted_connection(&self) {
         self.known().has_demoted_connection = true;
     }
