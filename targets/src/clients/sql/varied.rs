@@ -64,7 +64,7 @@ impl<C: Sql> Varied<C> {
         self.plain.change(&statement.for_server(C::GRAMMAR), &parameters).await
     }
 
-    /// Returns the values of all rows that the search finds. A broken index can give several, and a list shows that.
+    /// Returns the values of all rows that the search finds. A broken index can give several.
     async fn read(&mut self, key: &str) -> Result<Vec<String>, ClientError> {
         let (row, search) = self.locate(key);
         self.select(row.select(search, "")).await
@@ -112,9 +112,7 @@ impl<C: Sql> Varied<C> {
 impl<C: Sql> Session for Varied<C> {
     async fn request(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
         match request {
-            Request::Read { key } => {
-                return Ok(self.read(key).await?.first().map(|text| from_text(text)).unwrap_or_default());
-            }
+            Request::Read { key } => return Ok(value_of(&self.read(key).await?)),
             Request::Write { key, value } => self.write(key, Edit::Replace, &to_text(value)).await?,
             Request::Increment { key, by } => self.write(key, Edit::Add, &by.to_string()).await?,
             Request::CompareAndSet { key, from, to } => {
@@ -182,5 +180,25 @@ impl<C: Sql> Session for Varied<C> {
 
     fn is_open(&self) -> bool {
         self.plain.is_open()
+    }
+}
+
+/// Several rows become a list, which nobody has written, so a checker cannot take them for one of their values.
+fn value_of(rows: &[String]) -> Value {
+    match rows {
+        [] => Value::Nil,
+        [row] => from_text(row),
+        several => from_text(&format!("[{}]", several.join(","))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_register_with_two_rows_has_neither_value() {
+        let rows = ["1", "2"].map(str::to_owned);
+        assert_eq!([0, 1, 2].map(|count| value_of(&rows[..count])), ["null", "1", "[1,2]"].map(from_text));
     }
 }
