@@ -64,7 +64,9 @@ pub(crate) enum Pipeline {
 
 /// Ask each operation once, and test how the client reports errors
 #[derive(Debug, Clone, Args)]
-#[command(after_help = "Exit codes: 0 passed, 1 the client has an error, 2 it could not be tested")]
+#[command(
+    after_help = "Exit codes: 0 passed, 1 the client has an error, 2 it could not be tested, 255 the servers or commands do not start"
+)]
 #[non_exhaustive]
 pub struct TryArgs {
     /// System to start: a built-in target or the path of a target file
