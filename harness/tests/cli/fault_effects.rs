@@ -114,6 +114,20 @@ fn wipe_of_a_simulated_program_that_stores_nothing_is_skipped() {
 }
 
 #[test]
+fn live_command_can_change_the_files_of_its_node() {
+    let dir = TestDir::new();
+    let definition = r#"[fault.act]
+begin = 'mv "$STORMGLASS_DATA/settings" "$STORMGLASS_DATA/aside"'
+seen = 'test -f "$STORMGLASS_DATA/aside"'
+end = 'test -f "$STORMGLASS_DATA/settings" || mv "$STORMGLASS_DATA/aside" "$STORMGLASS_DATA/settings"'
+"#;
+    let mut command = run(&dir, "msync", json!({"class": "command", "name": "act"}));
+    command.arg("--fault-file").arg(dir.file("faults.toml", definition));
+    finish(command).without_violation();
+    assert!(dir.history().iter().any(|event| event["outcome"] == "installed"));
+}
+
+#[test]
 fn live_command_explains_a_stop_but_no_panic() {
     for (design, begin, code) in [
         ("panic", "touch fail", 2),

@@ -42,6 +42,16 @@ fn live_a_member_that_joins_without_the_data_is_found() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_cluster_can_shrink_to_one_member_and_grow_again() {
+    let dir = TestDir::new();
+    let args = format!("{} -f membership:remove@all --nodes 4 {SHORT}", store(&dir, ""));
+    finish(dir.run(&args)).without_violation();
+    let change = dir.history().into_iter().find(|event| is_installed(event, "membership")).unwrap();
+    assert_eq!(change["evidence"]["nodes"][2]["members_left"].as_array().unwrap().len(), 1, "{change}");
+}
+
+#[test]
 fn live_a_cluster_that_refuses_every_change_has_no_verdict() {
     let dir = TestDir::new();
     let refusal = r#"remove = ["sh", "-c", "echo at least three >&2; exit 1"]"#;

@@ -423,6 +423,12 @@ impl Cluster {
         }
     }
 
+    /// Returns the path of a node's data directory, on the node's machine.
+    #[doc(hidden)]
+    pub fn data_dir(&self, name: &str) -> Option<PathBuf> {
+        Some(self.handle(name).ok()?.data_dir.clone())
+    }
+
     fn handle(&self, name: &str) -> Result<&NodeHandle, NodeError> {
         let at = self.names.iter().position(|other| other == name);
         at.and_then(|at| self.nodes.get(at)).ok_or_else(|| NodeError {

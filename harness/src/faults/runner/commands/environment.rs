@@ -40,6 +40,11 @@ impl Environment {
                 ("PORT", port),
                 ("ADDRESS", address),
             ]);
+            // The servers of others have their data at a place that the run does not know.
+            if target.existing_servers().endpoint(own).is_none() && target.capabilities().attachment.is_none()
+            {
+                values.extend(cluster.data_dir(&own.name).map(|path| ("DATA", path.display().to_string())));
+            }
         }
         let mut variables: BTreeMap<String, String> =
             values.into_iter().map(|(name, value)| (format!("STORMGLASS_{name}"), value)).collect();
