@@ -41,6 +41,8 @@ pub(super) struct Firewall {
     pub(super) watch: Watch,
     /// Feeds the watch. It has a table of its own, because a packet leaves a chain at its first queue.
     calls: Option<HostCalls>,
+    /// A new container gets its watch in the background, which can be after the announcement of its end.
+    is_ending: bool,
 }
 
 enum PacketFilter {
@@ -80,6 +82,7 @@ impl Firewall {
             peers: BTreeSet::new(),
             watch: Watch::default(),
             calls: None,
+            is_ending: false,
         }
     }
 
@@ -138,11 +141,16 @@ impl Firewall {
             None => HostCalls::open(&format!("{}-calls", self.home.table()), self.watch.clone())
                 .map_err(cannot)?,
         };
-        self.calls.insert(calls).follow(callers).map_err(cannot)
+        let calls = self.calls.insert(calls);
+        if self.is_ending {
+            calls.prepare_end(false).map_err(cannot)?;
+        }
+        calls.follow(callers).map_err(cannot)
     }
 
-    /// Keeps the watch of calls, if there is one, from hiding the container's end.
+    /// Keeps the watch of calls, also a later one, from hiding the container's end.
     pub(super) fn prepare_end(&mut self, is_kill: bool) -> Result<(), FaultError> {
+        self.is_ending = true;
         let prepared = self.calls.as_mut().map_or(Ok(()), |calls| calls.prepare_end(is_kill));
         prepared.map_err(|error| FaultError::Failed(error.to_string()))
     }

@@ -336,6 +336,10 @@ impl AttachedNode {
     async fn crash(&self, task: Task) -> Result<Answer, AttachError> {
         let kill = async |member: Member| {
             self.platform.prepare_crash(&member)?;
+            // The kill waits for this agent anyway, and one that came later would not know of the end.
+            if let Some(sidecar) = self.sidecar(|duty| duty.processes) {
+                self.await_agent(sidecar).await?;
+            }
             self.prepare_end(true).await;
             match self.on_processes(task).await? {
                 Answer::Cannot(reason) => Err(AttachError::Refused(reason)),
