@@ -51,6 +51,46 @@ fn a_cluster_can_shrink_to_one_member_and_grow_again() {
     assert_eq!(change["evidence"]["nodes"][2]["members_left"].as_array().unwrap().len(), 1, "{change}");
 }
 
+/// Runs `action` in place of the command `name` of the example, except for its first use, which is before the load.
+fn after_the_first(dir: &TestDir, name: &str, path: &str, action: &str) -> String {
+    let used = dir.path().join("used");
+    let script = format!(
+        "ask() {{ curl -fsS $1:7000/{path}/$2; }}\nif mkdir {} 2>/dev/null; then ask $1 $2; else {action}; fi",
+        used.display()
+    );
+    let script = dir.file("command.sh", &script);
+    format!(r#"{name} = ["sh", "{script}", "{{{{ via.client_ip }}}}", "{{{{ node.ip }}}}"]"#)
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_node_that_serves_without_a_vote_has_not_recovered() {
+    let dir = TestDir::new();
+    // Only the node that joins a second time lacks its vote.
+    let marks = dir.path().display().to_string();
+    let add = after_the_first(&dir, "add", "join", &format!("touch {marks}/learner-$2; ask $1 $2"));
+    let list = format!(
+        r#"list = ["sh", "-c", "curl -fsS {{{{ via.client_ip }}}}:7000/members/ | tr , '\\n' | tr -d '[]\" ' | while read ip || [ -n \"$ip\" ]; do ls {marks}/learner-$ip 2>/dev/null || echo $ip votes; done | tr - ' '"]"#
+    );
+    let lines =
+        format!("{add}\n{list}\nentries = \"text | lines\"\nvotes = \"'votes' in member\"\nwithin = 5");
+    assert_says(run(&dir, &lines, "").with_code(3), "not among the voters");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_removal_that_fails_and_then_takes_effect_is_undone() {
+    let dir = TestDir::new();
+    let once = dir.path().join("once");
+    // The cluster commits it when the attempts are over.
+    let late = format!("mkdir {} && (sleep 5; ask $1 $2) >/dev/null 2>&1 & exit 1", once.display());
+    let remove = after_the_first(&dir, "remove", "remove", &late);
+    let flags = SHORT.replace("-t 3s", "-t 15s");
+    let target = store(&dir, &format!("{remove}\nwithin = 3"));
+    let ended = finish(dir.run(&format!("{target} -f membership:replace {flags}")));
+    assert_says(ended.with_code(2), "held: consistent, recovered");
+}
+
 #[test]
 fn live_a_cluster_that_refuses_every_change_has_no_verdict() {
     let dir = TestDir::new();

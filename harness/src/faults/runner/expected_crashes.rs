@@ -17,6 +17,9 @@ const GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// How long the report of an exit may take after a command has seen it.
 const REPORT_DELAY: Duration = Duration::from_millis(250);
 
+/// Go exits with 2 after a panic, and a shell passes SIGABRT and SIGSEGV on as 134 and 139.
+const CRASH_CODES: [i32; 3] = [2, 134, 139];
+
 /// The server crashes that the injected faults would explain.
 #[derive(Debug, Default)]
 pub struct ExpectedCrashes {
@@ -48,6 +51,8 @@ pub(super) enum CrashScope {
     End(CrashCause),
     /// Any crash of the process with this pid, but not of its successors.
     Server(i32),
+    /// An orderly end of the process with this pid, with any exit code that it chooses.
+    Leaving(i32),
     /// Any crash for as long as the server has the damaged files.
     Damage,
     /// A refusal to start on files with a hole where a failed fsync dropped data. Later crashes are not covered.
@@ -183,6 +188,12 @@ impl ExpectedCrashes {
         let is_exposed = match &expected.scope {
             CrashScope::Stop => return Some(Endings::Stop),
             CrashScope::Action => return Some(Endings::AllButPanic),
+            CrashScope::Leaving(pid) => {
+                let end = end.filter(|end| end.pid == *pid)?;
+                let is_chosen =
+                    matches!(end.cause, CrashCause::Exit { code } if !CRASH_CODES.contains(&code));
+                return Some(if is_chosen { Endings::AllButPanic } else { Endings::Stop });
+            }
             CrashScope::Everything | CrashScope::Damage => true,
             CrashScope::Hole => self.starting().contains(&expected.node),
             CrashScope::End(that) => end.is_some_and(|end| end.process.is_none() && end.cause == *that),
@@ -276,6 +287,20 @@ mod tests {
         tokio::time::sleep(REPORT_DELAY).await;
         assert!(stops.into_iter().all(explains));
         assert!(!abnormal.into_iter().any(explains));
+    }
+
+    #[test]
+    fn a_removal_explains_an_exit_but_no_crash() {
+        let expected_crashes = ExpectedCrashes::default();
+        expected_crashes.begin(1, &["n1".to_owned()], "removed", &CrashScope::Leaving(7));
+        let explains = |status: &str| {
+            let exit = UnexpectedExit { pid: 7, status: status.to_owned() };
+            expected_crashes.reason("n1", Some(&exit)).is_some()
+        };
+        assert!(
+            ["exit code 0", "exit code 1", "exit code 70", "killed by SIGTERM"].into_iter().all(explains)
+        );
+        assert!(!["exit code 2", "exit code 101", "killed by SIGABRT"].into_iter().any(explains));
     }
 
     #[test]

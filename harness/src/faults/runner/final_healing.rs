@@ -7,6 +7,7 @@ use machines::nodes::cluster::{StartError, futures_all};
 use machines::nodes::links::{LinkCheck, LinkError};
 use results::nemesis::events::{Action, EventOutcome, FaultEvent};
 use serde_json::{Value as Json, json};
+use serving::simulator;
 
 use super::FaultRunner;
 
@@ -39,6 +40,16 @@ impl FaultRunner {
             && !futures_all(self.cluster.names().iter().map(is_down)).await.contains(&false)
     }
 
+    /// Tries once more to add the nodes that are not members yet. Returns why one stays outside.
+    pub(crate) async fn unfinished_membership(&self) -> Option<String> {
+        // Stored simulations must keep their events.
+        if simulator::is_active() {
+            return None;
+        }
+        self.members.notice_late_removals().await;
+        self.members.end_all().await.into_iter().next()
+    }
+
     /// Heals all faults: opens every link, and resumes or starts every server. Records the evidence and
     /// returns the remaining problems.
     pub async fn heal_all(&self) -> Unhealed {
@@ -56,6 +67,7 @@ impl FaultRunner {
         for resumed in futures_all(names.iter().map(|name| self.cluster.perform(name, Task::Resume))).await {
             unhealed.ours.extend(resumed.err().map(|error| error.to_string()));
         }
+        self.members.notice_late_removals().await;
         // A removed node can only join a cluster that has a quorum. A node whose removal is unconfirmed
         // may be part of that quorum, so it is started with the members.
         if !self.members.absent().is_empty() {

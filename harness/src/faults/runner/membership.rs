@@ -44,6 +44,8 @@ pub(super) struct Members {
     /// Held while a node leaves or joins. Otherwise a join that ends late would forget a newer removal.
     turns: BTreeMap<String, tokio::sync::Mutex<()>>,
     has_joined: AtomicBool,
+    /// The step of each node whose removal has failed. An error can hide a change that the cluster commits later.
+    refused: Mutex<BTreeMap<String, u64>>,
 }
 
 #[derive(Clone, Copy)]
@@ -82,6 +84,7 @@ impl Members {
             absent: Mutex::default(),
             turns,
             has_joined: AtomicBool::default(),
+            refused: Mutex::default(),
         }
     }
 
@@ -105,6 +108,7 @@ impl Members {
         change: Change,
         is_disturbed: IsDisturbed<'_>,
     ) -> Injection {
+        self.notice_late_removals().await;
         // Unfinished changes would accumulate until the cluster has no quorum.
         let unfinished = self.rejoin_all(|absent| absent.is_overdue, is_disturbed).await;
         if let Some(reason) = unfinished.error {
@@ -155,6 +159,21 @@ impl Members {
             .filter(|absent| absent.step == id)
             .for_each(|absent| absent.is_overdue = true);
         healing
+    }
+
+    /// Counts a node as absent if it has left the list although its removal was refused.
+    pub(super) async fn notice_late_removals(&self) {
+        let capabilities = self.cluster.adapter().capabilities();
+        let has_refused = !self.refused().is_empty() && !simulator::is_active();
+        let Some(membership) = capabilities.membership.filter(|_| has_refused) else { return };
+        let Ok(Ok(members)) = limited(membership, membership.members(self.cluster.addresses())).await else {
+            return;
+        };
+        let is_gone = |name: &String, _: &mut u64| members.iter().all(|member| member.as_str() != name);
+        let gone = Vec::from_iter(self.refused().extract_if(.., is_gone));
+        for (name, step) in gone {
+            self.lock().entry(name).or_insert(AbsentMember { step, stage: Stage::Leaving, is_overdue: true });
+        }
     }
 
     /// Returns whether the cluster has confirmed the node's removal.
@@ -274,6 +293,10 @@ impl Members {
         self.absent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn refused(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
+        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn set_stage(&self, name: &str, stage: Stage) {
         if let Some(absent) = self.lock().get_mut(name) {
             absent.stage = stage;
@@ -298,7 +321,10 @@ impl Members {
         self.lock()
             .insert(name.to_owned(), AbsentMember { step: id, stage: Stage::Leaving, is_overdue: false });
         self.processes.hold_down(id, name, server.into());
-        self.expected_crashes.begin(id, &[name.to_owned()], REMOVED, &CrashScope::Server(server));
+        let scope =
+            if simulator::is_active() { CrashScope::Server(server) } else { CrashScope::Leaving(server) };
+        self.expected_crashes.begin(id, &[name.to_owned()], REMOVED, &scope);
+        self.refused().remove(name);
         let was_disturbed = is_disturbed();
         match self.leave(membership, address).await {
             Ok(left) => Ok(json!({"node": name, "members_left": as_strs(&left)})),
@@ -352,13 +378,17 @@ impl Members {
     async fn stay(&self, step: u64, name: &str) -> Result<(), String> {
         self.processes.start_one(name).await.map_err(|failed| failed.line())?;
         self.forget(step, name);
+        // A real server may still learn of its removal, and exit.
+        if simulator::is_active() {
+            self.expected_crashes.withdraw(step, name);
+        }
+        self.refused().insert(name.to_owned(), step);
         Ok(())
     }
 
     fn forget(&self, step: u64, name: &str) {
         self.lock().remove(name);
         self.processes.release(step, name);
-        self.expected_crashes.withdraw(step, name);
     }
 
     /// Finishes a removal with an unknown result. Returns why the node stays, if it does.
@@ -416,6 +446,7 @@ impl Members {
         let started = self.start_and_add(membership, step, address).await?;
         self.cluster.set_joining(name, false);
         self.forget(step, name);
+        self.expected_crashes.withdraw(step, name);
         self.has_joined.store(true, Relaxed);
         let members =
             confirm(membership, "listing the members after adding", name, membership.members(all)).await?;

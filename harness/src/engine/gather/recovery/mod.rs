@@ -63,7 +63,11 @@ impl RecoveryPhase<'_> {
             record_failure(runner, recorder);
             return Ok(is_serving);
         }
-        let unstable = self.await_nodes(load, &unhealed.lost, is_serving).await?;
+        let mut unstable = self.await_nodes(load, &unhealed.lost, is_serving).await?;
+        // A node outside the cluster can still answer clients, as a learner or a proxy does.
+        if unstable.is_none() && is_serving && unhealed.lost.is_empty() {
+            unstable = self.run.unless_interrupted(runner.unfinished_membership()).await.flatten();
+        }
         if interrupt.is_raised() {
             return Ok(is_serving);
         }
