@@ -11,6 +11,7 @@ use checkers::evidence::Finding;
 use checkers::model::DecodeError;
 use checkers::{Budget, CheckResult, Checker, Evidence, History};
 
+use super::torn::{Reads, Witness};
 use tally::{Key, Sighting, Tally};
 
 const NAME: &str = "consumer-group";
@@ -48,7 +49,7 @@ impl Checker for Group {
         };
         let repeated = if *self == Group::Once { repeated(history, &tally) } else { Vec::new() };
         let Missed { skipped, doubtful, waiting } = missed(history, &tally);
-        let findings = repeated.into_iter().chain(skipped);
+        let findings = repeated.into_iter().chain(skipped).chain(without_results(history, &tally));
         let evidence: Vec<_> = findings.map(Evidence::Finding).collect();
         let doubt = match () {
             () if !evidence.is_empty() => return CheckResult::invalid(NAME, evidence),
@@ -90,6 +91,38 @@ fn repeated(history: &History, tally: &Tally<'_>) -> Vec<Finding> {
     pairs.take(MAX_REPORTED).map(describe).collect()
 }
 
+/// What the group has processed of each log, by offset.
+fn processed_logs<'t, 'h>(tally: &'t Tally<'h>) -> HashMap<Key<'h>, BTreeMap<i64, &'t Sighting<'h>>> {
+    let mut logs: HashMap<_, BTreeMap<_, _>> = HashMap::new();
+    for it in &tally.processed {
+        logs.entry(it.key).or_default().extend(it.offset.map(|offset| (offset, it)));
+    }
+    logs
+}
+
+/// Finds a transaction with an unknown outcome whose offsets the group has committed, and whose messages are missing.
+fn without_results(history: &History, tally: &Tally<'_>) -> Option<Finding> {
+    if tally.in_open_transactions.is_empty() || tally.has_unknown_poll {
+        return None;
+    }
+    let mut takers: HashMap<_, usize> = HashMap::new();
+    for it in tally.processed.iter().chain(&tally.maybe_processed) {
+        *takers.entry((it.key, it.message)).or_default() += 1;
+    }
+    let logs = processed_logs(tally);
+    let reads = Reads::of(history)?;
+    let mut alone = tally.in_open_transactions.iter().filter(|it| takers[&(it.key, it.message)] == 1);
+    alone.find_map(|taken| {
+        let (_, later) = logs.get(&taken.key)?.range(taken.offset?.checked_add(1)?..).next()?;
+        let reason = format!(
+            "only it consumed message {}, and the group had passed that at event {}",
+            taken.message,
+            history.origin(later.call)
+        );
+        reads.missing_part(history, taken.call, &Witness { call: later.call, at: later.call, reason })
+    })
+}
+
 /// The messages that the group has not processed.
 #[derive(Default)]
 struct Missed {
@@ -101,10 +134,7 @@ struct Missed {
 }
 
 fn missed(history: &History, tally: &Tally<'_>) -> Missed {
-    let mut logs: HashMap<Key<'_>, BTreeMap<i64, &Sighting<'_>>> = HashMap::new();
-    for it in &tally.processed {
-        logs.entry(it.key).or_default().extend(it.offset.map(|offset| (offset, it)));
-    }
+    let logs = processed_logs(tally);
     let all = tally.processed.iter().chain(&tally.maybe_processed);
     let mut settled: HashSet<_> = all.map(|it| (it.key, it.message)).collect();
     let mut missed = Missed::default();

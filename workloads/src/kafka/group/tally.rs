@@ -59,6 +59,8 @@ pub(super) struct Tally<'h> {
     pub acknowledged: HashSet<(Key<'h>, ValueRef<'h>)>,
     pub processed: Vec<Sighting<'h>>,
     pub maybe_processed: Vec<Sighting<'h>>,
+    /// Those of them that a transaction with an unknown outcome has consumed.
+    pub in_open_transactions: Vec<Sighting<'h>>,
     /// Whether a member may have committed messages that the history does not name.
     pub has_unknown_poll: bool,
     /// Whether the group was asked for all messages at the end, as this workload does.
@@ -178,7 +180,10 @@ impl<'h> Tally<'h> {
                 witness @ Some(_) => {
                     self.processed.extend(consumed.into_iter().map(|it| Sighting { witness, ..it }));
                 }
-                None => self.maybe_processed.extend(consumed),
+                None => {
+                    self.maybe_processed.extend(&consumed);
+                    self.in_open_transactions.extend(consumed);
+                }
             }
         }
     }

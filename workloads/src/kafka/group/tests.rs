@@ -138,6 +138,21 @@ fn a_part_of_a_transaction_is_lost_once_a_later_message_is_visible() {
 }
 
 #[test]
+fn a_transaction_that_has_moved_the_group_must_have_its_messages() {
+    let open = commit(1, "[0,1]", r#""sends":[["o",3]]"#, "info");
+    let later = r#"0 transact {"sends":[["o",4]]} ok [null]"#;
+    for (second, found, expected) in
+        [("[1,2]", "[1,4]", "lost"), ("[1,2]", "[0,3],[1,4]", "unknown"), ("[0,1],[1,2]", "[1,4]", "unknown")]
+    {
+        let next = commit(2, second, r#""sends":[]"#, "ok");
+        let last = format!(r#"9 poll {{"key":"o","from":0,"pass":"last"}} ok [{found}]"#);
+        let lines = [SENT, &consume(1, "[0,1]"), &open, &consume(2, second), &next, later, READ, &last];
+        // The group has not consumed the log `o`, which is `unknown`.
+        assert_eq!(judge("once", &lines), expected, "{second} {found}");
+    }
+}
+
+#[test]
 fn jepsens_members_commit_what_they_poll() {
     let sent = r#"0 txn [["send",0,1],["send",0,2]] ok [["send",0,[0,1]],["send",0,[1,2]]]"#;
     let poll = |process: u32, entries: &str| {
