@@ -123,10 +123,58 @@ fn a_model_can_ask_for_results_and_processes() {
 }
 
 #[test]
+fn results_that_the_model_judges_need_no_read() {
+    let step = "
+    if not op.is_answered: yield outcome(state)
+    elif op.result > state: yield outcome(op.result)";
+    let dir = model(step, "initial=0, changes=['now'], with_result=['now']");
+    for (second, code) in [(6, 0), (4, 1)] {
+        check(&dir, json!([[0, "now", null, "ok", 5], [1, "now", null, "ok", second]])).with_code(code);
+    }
+}
+
+#[test]
+fn habits_of_python_do_not_change_a_verdict() {
+    let taken = |first: &str, second: &str| {
+        json!([
+            [0, "put", "b", "ok", "b"],
+            [0, "put", "a", "ok", "a"],
+            [1, "take", null, "ok", first],
+            [1, "take", null, "ok", second]
+        ])
+    };
+    let returns_and_reuses = "
+    if op.f == 'put': return outcome([*state, op.value])
+    for at in range(len(state)):
+        item = state.pop(at)
+        yield outcome(state, result=item)
+        state.insert(at, item)";
+    let dir = model(returns_and_reuses, "initial=[], changes=['put', 'take']");
+    check(&dir, taken("b", "a")).with_code(0);
+    check(&dir, taken("b", "b")).with_code(1);
+    let relies_on_the_order_of_keys = "
+    if op.f == 'put': yield outcome(state | {op.value: 1})
+    for item in list(state)[:op.f == 'take']:
+        del state[item]
+        yield outcome(state, result=item)";
+    let dir = model(relies_on_the_order_of_keys, "initial={}, changes=['put', 'take']");
+    for order in [taken("b", "a"), taken("a", "b")] {
+        assert_says(check(&dir, order).with_code(2), "keep an order in a list");
+    }
+}
+
+#[test]
 fn a_mistake_in_the_model_is_never_a_violation() {
     for (step, declaration, code, cause) in [
         (REGISTER, "reads=['read']", 254, "the model does not declare `write`"),
         (REGISTER, "colour=1", 254, "unexpected keyword argument 'colour'"),
+        (
+            REGISTER,
+            "reads=['read'], changes=['write'], with_result=['raed']",
+            254,
+            "has `raed` in `with_result`",
+        ),
+        (" yield outcome(state, result=next(calls) // 20)", OF_REGISTER, 2, "gave two different answers"),
         (" yield 1 / 0", OF_REGISTER, 2, "ZeroDivisionError"),
         (" return None", OF_REGISTER, 2, "`step` returned None"),
         (" yield outcome({1: 2})", OF_REGISTER, 2, "the keys of a dict in a state must be text"),

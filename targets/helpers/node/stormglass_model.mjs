@@ -55,6 +55,22 @@ function exact(_key, value) {
 }
 
 /**
+ * Copies each outcome at once, because a generator may change its state again. It may also return its last outcomes.
+ * @param {Iterable<Outcome>} found
+ * @returns {Outcome[]}
+ */
+function collect(found) {
+  const outcomes = [];
+  const remaining = found[Symbol.iterator]();
+  let next = remaining.next();
+  while (!next.done) {
+    outcomes.push(JSON.parse(JSON.stringify(next.value, checked)));
+    next = remaining.next();
+  }
+  return outcomes.concat(next.value ?? []);
+}
+
+/**
  * Answers Stormglass until it ends. `step` gives each outcome that is possible, and may change its arguments.
  * @param {(state: any, operation: Operation) => Iterable<Outcome>} step
  * @param {Model} model
@@ -74,7 +90,7 @@ export async function serve(step, model) {
       /** @type {{ state: any, operations: Operation[] }} */
       const { state, operations } = JSON.parse(line, exact);
       const copy = () => (typeof state === "object" ? JSON.parse(JSON.stringify(state)) : state);
-      send({ outcomes: operations.map((operation) => [...step(copy(), operation)]) });
+      send({ outcomes: operations.map((operation) => collect(step(copy(), operation))) });
     } else {
       isGreeted = true;
       const names = { reads, changes, with_result: withResult };

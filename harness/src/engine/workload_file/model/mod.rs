@@ -15,7 +15,8 @@ use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use checkers::history::Operation;
+use checkers::history::{OpStatus, Operation};
+use checkers::internal::is_untested;
 use checkers::model::DecodeError;
 use checkers::{Budget, CheckResult, Checker, History, Linearizability, Verdict};
 use results::headline::PROGRAM;
@@ -102,8 +103,20 @@ impl Checker for ModelProgram {
             return CheckResult::unknown(result.algorithm, reason);
         }
         session.ask_again(result.verdict == Verdict::Invalid);
-        session.failure.as_ref().map_or(result, no_verdict)
+        match &session.failure {
+            Some(failure) => no_verdict(failure),
+            None if is_untested(&result) && has_judged_results(history, &session) => {
+                CheckResult { verdict: Verdict::Valid, reason: String::new(), ..result }
+            }
+            None => result,
+        }
     }
+}
+
+/// Results such as timestamps need no read, because the model has compared each with the earlier ones.
+fn has_judged_results(history: &History, session: &Session) -> bool {
+    let succeeded = history.operations().filter(|it| it.status() == OpStatus::Ok);
+    succeeded.filter(|it| session.declaration.judges_change(it.invocation.f.as_str())).nth(1).is_some()
 }
 
 fn no_verdict(failure: &Failure) -> CheckResult {

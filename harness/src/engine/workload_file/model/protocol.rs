@@ -34,6 +34,17 @@ pub(super) enum Kind {
 }
 
 impl Declaration {
+    /// Returns whether the program judges the recorded result of this change.
+    pub(super) fn judges_change(&self, f: &str) -> bool {
+        self.with_result.iter().any(|name| name == f) && self.kind_of(f) == Ok(Kind::Change)
+    }
+
+    /// Returns a name in `with_result` that is no operation.
+    pub(super) fn stray_name(&self) -> Option<String> {
+        let is_declared = |name: &&String| self.reads.contains(name) || self.changes.contains(name);
+        self.with_result.iter().find(|name| !is_declared(name)).map(|name| shorten(name, MAX_NAME_CHARS))
+    }
+
     /// An operation that the model does not know would have no outcome, and so look like a violation.
     pub(super) fn kind_of(&self, f: &str) -> Result<Kind, String> {
         let has = |names: &[String]| names.iter().any(|name| name == f);
@@ -79,6 +90,18 @@ pub(super) fn canonical(mut value: Json) -> String {
     value.to_string()
 }
 
+/// Returns the same value with the keys of each object in reverse order.
+pub(super) fn reordered(text: &str) -> String {
+    fn reverse(value: Json) -> Json {
+        match value {
+            Json::Array(items) => items.into_iter().map(reverse).collect(),
+            Json::Object(fields) => fields.into_iter().rev().map(|(key, it)| (key, reverse(it))).collect(),
+            other => other,
+        }
+    }
+    serde_json::from_str(text).map_or_else(|_| text.to_owned(), |value| reverse(value).to_string())
+}
+
 fn normalize(value: &mut Json) {
     match value {
         Json::Number(number) if number.is_f64() => {
@@ -104,6 +127,12 @@ mod tests {
         let text = |json: &str| canonical(serde_json::from_str(json).unwrap());
         assert_eq!(text(r#"{"b": [1.0, 0.5], "a": -0.0}"#), r#"{"a":0,"b":[1,0.5]}"#);
         assert_eq!(text("18446744073709551615"), "18446744073709551615");
+    }
+
+    #[test]
+    fn a_reordered_value_is_equal() {
+        let text = r#"[{"a":{"c":1,"d":2},"b":[3,4]}]"#;
+        assert_eq!(reordered(text), r#"[{"b":[3,4],"a":{"d":2,"c":1}}]"#);
     }
 
     #[test]

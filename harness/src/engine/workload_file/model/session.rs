@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serving::internal::child::Child;
 
 use super::Launch;
-use super::protocol::{Answer, Declaration, Kind, Outcome, canonical};
+use super::protocol::{Answer, Declaration, Kind, Outcome, canonical, reordered};
 use crate::engine::workload_file::program::{self, last_lines, parse, problem, with_cause};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,6 +21,11 @@ const START_FACTOR: u32 = 3;
 /// So many steps are asked again before a violation, and before any other result.
 const REPEATS_FOR_VIOLATION: usize = 20_000;
 const REPEATS: usize = 500;
+/// Before a violation, the newest steps are asked many times, since a random choice can be the same twice.
+const DECISIVE_STEPS: usize = 100;
+const DECISIVE_REPEATS: usize = 30;
+/// The protocol promises this limit for the operations of one line.
+const MAX_BATCH: usize = 22;
 const MAX_SHOWN_CHARS: usize = 120;
 /// What a table needs for an entry, beside its content.
 const ENTRY_BYTES: usize = 64;
@@ -82,6 +87,10 @@ impl Session {
         let timeout = launch.timeout.unwrap_or(DEFAULT_TIMEOUT);
         let greeting = format!("{}\n", launch.greeting);
         let declaration: Declaration = exchange(&mut child, &greeting, timeout.saturating_mul(START_FACTOR))?;
+        if let Some(name) = declaration.stray_name() {
+            let problem = format!("has `{name}` in `with_result`, but in neither `reads` nor `changes`");
+            return Err(Failure { problem, last_lines: Vec::new() });
+        }
         let initial = canonical(declaration.initial.clone());
         let mut session = Session {
             child,
@@ -130,7 +139,8 @@ impl Session {
 
     /// Asks for these steps in one line, and remembers them.
     pub(super) fn learn(&mut self, state: Id, requests: &[Request]) {
-        for (request, outcomes) in requests.iter().zip(self.ask(state, requests)) {
+        let text = Arc::clone(&self.texts[state.0 as usize]);
+        for (request, outcomes) in requests.iter().zip(self.ask(&text, requests)) {
             if request.is_read && outcomes.iter().any(|next| next.state != state) {
                 let step = self.describe(state, *request);
                 return self
@@ -142,39 +152,44 @@ impl Session {
         }
     }
 
-    /// Repeats some steps in another order. A model that keeps anything outside its state then answers otherwise.
+    /// Repeats some steps in another order. A model that keeps anything outside its state then answers otherwise. So
+    /// does one that relies on the order of an object's keys, which a state does not keep.
     pub(super) fn ask_again(&mut self, has_violation: bool) {
         let mut steps = std::mem::take(&mut self.unrepeated);
         steps.reverse();
         // A search fails at its newest steps.
         let chosen = match has_violation {
-            true => Vec::from_iter(steps.into_iter().take(REPEATS_FOR_VIOLATION)),
+            true => {
+                let decisive = steps[..steps.len().min(DECISIVE_STEPS)].repeat(DECISIVE_REPEATS);
+                Vec::from_iter(steps.into_iter().take(REPEATS_FOR_VIOLATION).chain(decisive))
+            }
             false => Vec::from_iter(steps.iter().copied().step_by(steps.len() / REPEATS + 1)),
         };
-        for batch in chosen.chunk_by(|one, next| one.0 == next.0) {
+        let of_one_state = chosen.chunk_by(|one, next| one.0 == next.0);
+        for batch in of_one_state.flat_map(|steps| steps.chunks(MAX_BATCH)) {
             let state = batch[0].0;
             let requests = Vec::from_iter(batch.iter().map(|(_, request)| *request));
-            let answers = self.ask(state, &requests);
+            let answers = self.ask(&reordered(self.text(state)), &requests);
             let mut pairs = requests.iter().zip(&answers);
             if let Some((request, _)) =
                 pairs.find(|(request, again)| self.known(state, **request) != Some(again))
             {
                 let step = self.describe(state, *request);
                 self.fail(&format!(
-                    "gave two different answers {step}; keep everything in the state, and list all outcomes in \
-                     place of choosing one"
+                    "gave two different answers {step}; keep everything in the state, keep an order in a list and \
+                     not in the keys of an object, and list all outcomes in place of choosing one"
                 ));
             }
         }
     }
 
     /// Returns the outcomes of each request, or nothing once the program has failed.
-    fn ask(&mut self, state: Id, requests: &[Request]) -> Vec<Box<[Next]>> {
+    fn ask(&mut self, state: &str, requests: &[Request]) -> Vec<Box<[Next]>> {
         if self.failure.is_some() {
             return Vec::new();
         }
         let operations = Vec::from_iter(requests.iter().map(|request| self.text(request.text))).join(",");
-        let line = format!("{{\"state\":{},\"operations\":[{operations}]}}\n", self.text(state));
+        let line = format!("{{\"state\":{state},\"operations\":[{operations}]}}\n");
         match exchange::<Answer>(&mut self.child, &line, self.timeout) {
             Ok(Answer { outcomes }) if outcomes.len() == requests.len() => {
                 return outcomes.into_iter().map(|outcomes| self.numbered(outcomes)).collect();
