@@ -17,7 +17,7 @@
 //! | `duplicate` | one message has two offsets |
 //! | `lost-write` | a message definitely committed and was never polled, although a later one was |
 //! | `unseen` | a message definitely committed, and neither it nor a later one was polled (only with [`Kafka::complete`]) |
-//! | `G1a` | a poll returns a message whose send failed |
+//! | `G1a` | a poll returns a message whose send failed or was aborted |
 //! | `never-sent` | a poll returns a message that was never sent |
 //! | `precommitted-read` | a transaction polls its own message |
 //! | `int-poll-skip`, `int-nonmonotonic-poll` | within one operation, a poll skips a message or does not advance |
@@ -252,7 +252,7 @@ fn reads(history: &History, operations: &Operations<'_>, findings: &mut Findings
                 (None, Some(failed)) => {
                     let failed = operations.all[failed as usize].call as usize;
                     findings.add_about("G1a", &[failed, call], &[message.value], || {
-                        describe("whose send failed")
+                        describe("whose send failed or was aborted")
                     });
                 }
                 // A history without sends may be an excerpt, so it proves nothing about senders.
