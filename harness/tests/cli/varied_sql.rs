@@ -5,7 +5,7 @@ use std::fs;
 use crate::fixtures::binary;
 use crate::program::{Ended, TestDir, finish, is_installed};
 
-const FORMS: [&str; 10] = [
+const FORMS: [&str; 11] = [
     "primary-key",
     "secondary-index",
     "predicate",
@@ -16,6 +16,7 @@ const FORMS: [&str; 10] = [
     "text-key",
     "number-key",
     "uuid-key",
+    "old-rows",
 ];
 
 fn run(dir: &TestDir, target: &str, flags: &str) -> Ended {

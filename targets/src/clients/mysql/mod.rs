@@ -111,6 +111,7 @@ const GRAMMAR: Grammar = Grammar {
     create_table: |table, keys| {
         format!("CREATE TABLE IF NOT EXISTS {table} ({keys}, v LONGBLOB NOT NULL, INDEX (alias))")
     },
+    prune_early: None,
     on_conflict: "ON DUPLICATE KEY UPDATE",
     edited: |edit, old, new| match edit {
         Edit::Replace => new.to_owned(),

@@ -114,6 +114,8 @@ const GRAMMAR: Grammar = Grammar {
              CREATE INDEX IF NOT EXISTS {table}_alias ON {table} (alias)"
         )
     },
+    // A page is pruned once it is fuller than this percentage.
+    prune_early: Some(|table| format!("ALTER TABLE {table} SET (fillfactor = 10)")),
     on_conflict: "ON CONFLICT (id) DO UPDATE SET",
     edited: |edit, old, new| match edit {
         Edit::Replace => new.to_owned(),

@@ -8,6 +8,8 @@ use crate::clients::driver::{SEED, Settings};
 pub(in crate::clients) const FIELD: &str = "sql";
 const PLAIN: &str = "plain";
 const ALL: &str = "varied";
+/// It makes every scan slow, so [`ALL`] leaves it out.
+const OLD_ROWS: &str = "old-rows";
 
 /// How a statement finds its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +53,8 @@ pub(in crate::clients) struct Forms {
     searches: Vec<Search>,
     writes: Vec<Write>,
     pub(super) key_types: Vec<KeyType>,
+    /// Whether the tables begin with rows that no client uses.
+    pub(super) has_old_rows: bool,
     seed: String,
 }
 
@@ -60,7 +64,8 @@ fn names<T>(all: &'static [(&'static str, T)]) -> impl Iterator<Item = &'static 
 
 /// Validates the value of [`FIELD`].
 pub(super) fn check(value: &str) -> Result<(), String> {
-    let known: Vec<_> = names(SEARCHES).chain(names(WRITES)).chain(names(KEY_TYPES)).collect();
+    let known: Vec<_> =
+        names(SEARCHES).chain(names(WRITES)).chain(names(KEY_TYPES)).chain([OLD_ROWS]).collect();
     let unknown =
         value.split('+').find(|name| !known.contains(name)).filter(|_| ![PLAIN, ALL].contains(&value));
     unknown.map_or(Ok(()), |name| {
@@ -94,7 +99,9 @@ impl Forms {
             writes.iter_mut().filter(|it| **it == Write::DeleteInsert).for_each(|it| *it = Write::Update);
         }
         let seed = settings.get(SEED).unwrap_or_default();
-        Some(Forms { searches: chosen(&value, SEARCHES), writes, key_types: chosen(&value, KEY_TYPES), seed })
+        let has_old_rows = value.split('+').any(|name| name == OLD_ROWS);
+        let (searches, key_types) = (chosen(&value, SEARCHES), chosen(&value, KEY_TYPES));
+        Some(Forms { searches, writes, key_types, has_old_rows, seed })
     }
 
     fn pick<T: Copy>(&self, all: &[T], occasion: impl Hash) -> T {

@@ -11,6 +11,8 @@ pub(in crate::clients) struct Grammar {
     pub(in crate::clients) keys: [&'static str; 3],
     /// Creates a table with the value `v` and an index on `alias`, given its name and the columns of the key.
     pub(in crate::clients) create_table: fn(&str, &str) -> String,
+    /// Makes the server remove old versions of a row early, which is when a reader that needs them is overlooked.
+    pub(in crate::clients) prune_early: Option<fn(&str) -> String>,
     /// What precedes the new value in an upsert.
     pub(in crate::clients) on_conflict: &'static str,
     /// The expression for an [`Edit`], from the stored value and the given one.
@@ -47,7 +49,23 @@ impl Grammar {
             let columns = format!("id {key} PRIMARY KEY, alias {key} NOT NULL, plain {key} NOT NULL");
             (self.create_table)(table, &columns)
         };
-        Vec::from_iter(forms.key_types.iter().map(create)).join("; ")
+        let mut statements = Vec::from_iter(forms.key_types.iter().map(create));
+        for key_type in forms.key_types.iter().filter(|_| forms.has_old_rows) {
+            statements.extend(self.prune_early.map(|statement| statement(table(*key_type))));
+            statements.push(self.old_rows(*key_type));
+        }
+        statements.join("; ")
+    }
+
+    /// Adds 10,000 rows, so that a scan or the build of an index lasts for several writes.
+    fn old_rows(&self, key_type: KeyType) -> String {
+        let digit = Vec::from_iter((0..10).map(|digit| format!("SELECT {digit} AS n"))).join(" UNION ALL ");
+        let places = ["a", "b", "c", "d"].map(|place| format!("({digit}) AS {place}")).join(", ");
+        // A text of 32 digits is a valid key of every type.
+        let numbers = format!("SELECT LPAD(CONCAT(a.n, b.n, c.n, d.n), 32, '0') AS digits FROM {places}");
+        let key = self.keys[key_type as usize].replace('?', "digits");
+        let rows = format!("SELECT {key}, {key}, {key}, '0' FROM ({numbers}) AS numbers");
+        format!("INSERT INTO {} {rows} {} v = '0'", table(key_type), self.on_conflict)
     }
 }
 
