@@ -92,14 +92,19 @@ pub(super) fn canonical(mut value: Json) -> String {
 
 /// Returns the same value with the keys of each object in reverse order.
 pub(super) fn reordered(text: &str) -> String {
-    fn reverse(value: Json) -> Json {
+    // A `Json` object sorts its keys, so only a text can have another order.
+    fn write(value: &Json) -> String {
         match value {
-            Json::Array(items) => items.into_iter().map(reverse).collect(),
-            Json::Object(fields) => fields.into_iter().rev().map(|(key, it)| (key, reverse(it))).collect(),
-            other => other,
+            Json::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(write)).join(",")),
+            Json::Object(fields) => {
+                let field =
+                    |(key, it): (&String, &Json)| format!("{}:{}", Json::from(key.as_str()), write(it));
+                format!("{{{}}}", Vec::from_iter(fields.iter().rev().map(field)).join(","))
+            }
+            other => other.to_string(),
         }
     }
-    serde_json::from_str(text).map_or_else(|_| text.to_owned(), |value| reverse(value).to_string())
+    serde_json::from_str(text).map_or_else(|_| text.to_owned(), |value| write(&value))
 }
 
 fn normalize(value: &mut Json) {
