@@ -1,6 +1,8 @@
 //! The ways to write one logical operation in SQL, and the seeded choice among them.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use crate::clients::driver::{SEED, Settings};
 
@@ -56,6 +58,8 @@ pub(in crate::clients) struct Forms {
     /// Whether the tables begin with rows that no client uses.
     pub(super) has_old_rows: bool,
     seed: String,
+    /// Whether a connection has incremented a key, so that the keys are counters.
+    pub(super) is_counting: Arc<AtomicBool>,
 }
 
 fn names<T>(all: &'static [(&'static str, T)]) -> impl Iterator<Item = &'static str> {
@@ -65,12 +69,11 @@ fn names<T>(all: &'static [(&'static str, T)]) -> impl Iterator<Item = &'static 
 /// Validates the value of [`FIELD`].
 pub(super) fn check(value: &str) -> Result<(), String> {
     let known: Vec<_> =
-        names(SEARCHES).chain(names(WRITES)).chain(names(KEY_TYPES)).chain([OLD_ROWS]).collect();
-    let unknown =
-        value.split('+').find(|name| !known.contains(name)).filter(|_| ![PLAIN, ALL].contains(&value));
+        [ALL].into_iter().chain(names(SEARCHES)).chain(names(WRITES)).chain(names(KEY_TYPES)).chain([OLD_ROWS]).collect();
+    let unknown = value.split('+').find(|name| !known.contains(name)).filter(|_| value != PLAIN);
     unknown.map_or(Ok(()), |name| {
         Err(format!(
-            "`{name}` is no form of SQL; write {PLAIN}, {ALL}, or some of these with `+`: {}",
+            "`{name}` is no form of SQL; write {PLAIN}, or some of these with `+`: {}",
             known.join(", ")
         ))
     })
@@ -78,7 +81,7 @@ pub(super) fn check(value: &str) -> Result<(), String> {
 
 /// Returns the forms of one kind that `value` names, or else the first.
 fn chosen<T: Copy>(value: &str, all: &[(&str, T)]) -> Vec<T> {
-    let is_named = |name: &str| value == ALL || value.split('+').any(|it| it == name);
+    let is_named = |name: &str| value.split('+').any(|it| it == name || it == ALL);
     let named: Vec<T> = all.iter().filter(|(name, _)| is_named(name)).map(|(_, form)| *form).collect();
     if named.is_empty() { vec![all[0].1] } else { named }
 }
@@ -101,7 +104,7 @@ impl Forms {
         let seed = settings.get(SEED).unwrap_or_default();
         let has_old_rows = value.split('+').any(|name| name == OLD_ROWS);
         let (searches, key_types) = (chosen(&value, SEARCHES), chosen(&value, KEY_TYPES));
-        Some(Forms { searches, writes, key_types, has_old_rows, seed })
+        Some(Forms { searches, writes, key_types, has_old_rows, seed, is_counting: Arc::default() })
     }
 
     fn pick<T: Copy>(&self, all: &[T], occasion: impl Hash) -> T {
@@ -137,7 +140,7 @@ mod tests {
         let some = forms("join+predicate+uuid-key", "serializable").unwrap();
         assert_eq!(some.searches, [Search::Predicate, Search::Join]);
         assert_eq!((some.writes, some.key_types), (vec![Write::Upsert], vec![KeyType::Uuid]));
-        assert!(check("join+").is_err() && check("varied+join").is_err() && check("join+update").is_ok());
+        assert!(check("join+").is_err() && check("plain+join").is_err() && check("varied+old-rows").is_ok());
     }
 
     #[test]

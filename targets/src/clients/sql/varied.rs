@@ -3,6 +3,8 @@
 //! Every form is correct at each isolation level at which the plain statement is. Below `serializable`, a search can
 //! miss a row that another transaction is creating or replacing, so a write that finds none ends with an upsert.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use async_trait::async_trait;
 use checkers::Value;
 
@@ -11,7 +13,7 @@ use super::statements::{Edit, Row, Statement};
 use super::{Sql, SqlSession, trace};
 use crate::clients::definite::ErrorClass;
 use crate::clients::error::ClientError;
-use crate::clients::interactive::{Interactive, Session};
+use crate::clients::interactive::{Interactive, Session, total};
 use crate::clients::protocol::Connection;
 use crate::clients::store::{Request, Step, from_text, to_text};
 
@@ -67,7 +69,11 @@ impl<C: Sql> Varied<C> {
     /// Returns the values of all rows that the search finds. A broken index can give several.
     async fn read(&mut self, key: &str) -> Result<Vec<String>, ClientError> {
         let (row, search) = self.locate(key);
-        self.select(row.select(search, "")).await
+        let rows = self.select(row.select(search, "")).await?;
+        if rows.len() > 1 {
+            trace::note(|| format!("-- this key has {} rows: {}", rows.len(), rows.join(" and ")));
+        }
+        Ok(rows)
     }
 
     async fn write(&mut self, key: &str, edit: Edit, value: &str) -> Result<(), ClientError> {
@@ -112,9 +118,15 @@ impl<C: Sql> Varied<C> {
 impl<C: Sql> Session for Varied<C> {
     async fn request(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
         match request {
-            Request::Read { key } => return Ok(value_of(&self.read(key).await?)),
+            Request::Read { key } => {
+                let found = value_of(&self.read(key).await?);
+                return Ok(if self.forms.is_counting.load(Relaxed) { total(found) } else { found });
+            }
             Request::Write { key, value } => self.write(key, Edit::Replace, &to_text(value)).await?,
-            Request::Increment { key, by } => self.write(key, Edit::Add, &by.to_string()).await?,
+            Request::Increment { key, by } => {
+                self.forms.is_counting.store(true, Relaxed);
+                self.write(key, Edit::Add, &by.to_string()).await?;
+            }
             Request::CompareAndSet { key, from, to } => {
                 let (row, search) = self.locate(key);
                 if self.change(row.compare_and_set(search, &to_text(from), &to_text(to))).await? == 0 {
@@ -200,5 +212,11 @@ mod tests {
     fn a_register_with_two_rows_has_neither_value() {
         let rows = ["1", "2"].map(str::to_owned);
         assert_eq!([0, 1, 2].map(|count| value_of(&rows[..count])), ["null", "1", "[1,2]"].map(from_text));
+    }
+
+    #[test]
+    fn a_counter_or_an_account_has_the_sum_of_its_rows() {
+        let rows = ["45", "43"].map(str::to_owned);
+        assert_eq!([0, 1, 2].map(|count| total(value_of(&rows[..count]))), ["null", "45", "88"].map(from_text));
     }
 }
