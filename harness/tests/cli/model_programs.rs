@@ -164,6 +164,18 @@ fn habits_of_python_do_not_change_a_verdict() {
 }
 
 #[test]
+fn capitals_and_wide_integers_do_not_change_a_verdict() {
+    let step = "
+    if op.f == 'Get': yield outcome(state, result=state)
+    else: yield outcome(int(op.value))";
+    let dir = model(step, "reads=['Get'], changes=['Put']");
+    let wide = "36893488147419103233";
+    for (put, got, code) in [(json!(u64::MAX), json!(u64::MAX), 0), (json!(u64::MAX), json!(u64::MAX - 1), 1), (json!(wide), json!(wide), 2)] {
+        check(&dir, json!([[0, "Put", put, "ok", put], [1, "Get", null, "ok", got]])).with_code(code);
+    }
+}
+
+#[test]
 fn a_mistake_in_the_model_is_never_a_violation() {
     for (step, declaration, code, cause) in [
         (REGISTER, "reads=['read']", 254, "the model does not declare `write`"),

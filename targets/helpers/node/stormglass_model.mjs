@@ -36,7 +36,7 @@ function checked(key, value) {
   if (value instanceof Map || value instanceof Set) {
     throw new TypeError("a state or a result cannot have a Map or a Set; use an object or a sorted array");
   }
-  if (value === undefined || Number.isNaN(value)) {
+  if (value === undefined || (typeof value === "number" && !Number.isFinite(value))) {
     throw new TypeError(`\`${key}\` is ${value}; use null for no value`);
   }
   return value;

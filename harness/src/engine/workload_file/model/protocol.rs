@@ -6,6 +6,8 @@ use serde_json::Value as Json;
 
 /// Every integer up to this has an exact float.
 const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
+/// Every integer with fewer digits fits into 64 bits.
+const WIDE_DIGITS: usize = 19;
 const MAX_NAME_CHARS: usize = 60;
 
 /// The answer to the greeting.
@@ -34,8 +36,15 @@ pub(super) enum Kind {
 }
 
 impl Declaration {
+    /// Returns the model's own spelling, because the readers of histories put names such as `Put` in lower case.
+    pub(super) fn spelling<'a>(&'a self, f: &'a str) -> &'a str {
+        let names = || self.reads.iter().chain(&self.changes).map(String::as_str);
+        names().find(|name| *name == f).or_else(|| names().find(|name| name.eq_ignore_ascii_case(f))).unwrap_or(f)
+    }
+
     /// Returns whether the program judges the recorded result of this change.
     pub(super) fn judges_change(&self, f: &str) -> bool {
+        let f = self.spelling(f);
         self.with_result.iter().any(|name| name == f) && self.kind_of(f) == Ok(Kind::Change)
     }
 
@@ -47,7 +56,7 @@ impl Declaration {
 
     /// An operation that the model does not know would have no outcome, and so look like a violation.
     pub(super) fn kind_of(&self, f: &str) -> Result<Kind, String> {
-        let has = |names: &[String]| names.iter().any(|name| name == f);
+        let has = |names: &[String]| names.iter().any(|name| name == self.spelling(f));
         let shown = || shorten(f, MAX_NAME_CHARS);
         match (has(&self.reads), has(&self.changes)) {
             (true, false) => Ok(Kind::Read),
@@ -88,6 +97,35 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D
 pub(super) fn canonical(mut value: Json) -> String {
     normalize(&mut value);
     value.to_string()
+}
+
+/// Like [`canonical`], for a result. A history has an integer as text if it does not fit into 63 bits.
+pub(super) fn canonical_result(mut value: Json) -> String {
+    fn quote(value: &mut Json) {
+        match value {
+            Json::Number(number) if number.is_u64() && !number.is_i64() => *value = number.to_string().into(),
+            Json::Array(items) => items.iter_mut().for_each(quote),
+            Json::Object(fields) => fields.values_mut().for_each(quote),
+            _ => {}
+        }
+    }
+    quote(&mut value);
+    canonical(value)
+}
+
+/// Returns whether the line has an integer beyond 64 bits, which the parser would round.
+pub(super) fn has_wide_integer(line: &[u8]) -> bool {
+    fn is_rounded(value: &Json) -> bool {
+        match value {
+            Json::Number(number) => number.is_f64() && number.as_f64().is_some_and(|it| it.abs() >= i64::MAX as f64),
+            Json::Array(items) => items.iter().any(is_rounded),
+            Json::Object(fields) => fields.values().any(is_rounded),
+            _ => false,
+        }
+    }
+    // A float of that size is written with an exponent.
+    let has_digits = line.split(|byte| !byte.is_ascii_digit()).any(|digits| digits.len() >= WIDE_DIGITS);
+    has_digits && serde_json::from_slice(line).is_ok_and(|value| is_rounded(&value))
 }
 
 /// Returns the same value with the keys of each object in reverse order.

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serving::internal::child::Child;
 
 use super::Launch;
-use super::protocol::{Answer, Declaration, Kind, Outcome, canonical, reordered};
+use super::protocol::{Answer, Declaration, Kind, Outcome, canonical, canonical_result, has_wide_integer, reordered};
 use crate::engine::workload_file::program::{self, last_lines, parse, problem, with_cause};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -208,7 +208,7 @@ impl Session {
         let mut all = Vec::with_capacity(outcomes.len());
         for Outcome { state, result } in outcomes {
             let state = self.id_of(canonical(state));
-            all.push(Next { state, result: result.map(|result| self.id_of(canonical(result))) });
+            all.push(Next { state, result: result.map(|result| self.id_of(canonical_result(result))) });
         }
         all.sort_unstable();
         all.dedup();
@@ -230,5 +230,9 @@ impl Session {
 
 fn exchange<T: DeserializeOwned>(child: &mut Child, line: &str, limit: Duration) -> Result<T, Failure> {
     let answer = child.ask(line.as_bytes(), limit).map_err(problem);
-    answer.and_then(|answer| parse(&answer)).map_err(|problem| Failure::of(child, &problem))
+    let read = |answer: Vec<u8>| match has_wide_integer(&answer) {
+        true => Err("gave an integer that does not fit into 64 bits; give it as text, as the history does".to_owned()),
+        false => parse(&answer),
+    };
+    answer.and_then(read).map_err(|problem| Failure::of(child, &problem))
 }

@@ -186,8 +186,9 @@ impl Model for View<'_> {
             }
             false => (None, operation.argument, operation.result),
         };
-        let mut request = json!({"f": operation.f, "value": to_json(argument)});
-        if let Some(result) = result.filter(|_| declaration.with_result.iter().any(|f| f == operation.f)) {
+        let f = declaration.spelling(operation.f);
+        let mut request = json!({"f": f, "value": to_json(argument)});
+        if let Some(result) = result.filter(|_| declaration.with_result.iter().any(|name| name == f)) {
             request["result"] = to_json(result);
         }
         if declaration.with_process {
