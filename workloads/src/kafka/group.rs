@@ -119,8 +119,23 @@ fn without_results(history: &History, tally: &Tally<'_>) -> Option<Finding> {
             taken.message,
             history.origin(later.call)
         );
-        reads.missing_part(history, taken.call, &Witness { call: later.call, at: later.call, reason })
+        let witness = Witness { call: later.call, at: later.call, reason };
+        reads.missing_part(history, taken.call, &witness).or_else(|| unpolled_part(history, tally, taken, &witness))
     })
+}
+
+/// Like [`Reads::missing_part`], for Jepsen's format. Nobody has polled any message of this transaction.
+fn unpolled_part(history: &History, tally: &Tally<'_>, taken: &Sighting<'_>, witness: &Witness) -> Option<Finding> {
+    let (missing, later, sender) = tally.parts.passed(taken.call, history.partner(witness.call)?)?;
+    let sentence = format!(
+        "the transaction at event {} has committed, because {}, but its message {} was never polled, although a later \
+         one was",
+        history.origin(taken.call),
+        witness.reason,
+        missing.message,
+    );
+    let finding = Finding::new(history, "lost", sentence, &[taken.call, witness.call, sender, later.call]);
+    Some(finding.about(history, missing.key.to_value(), false))
 }
 
 /// The messages that the group has not processed.

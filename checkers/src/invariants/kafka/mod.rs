@@ -42,7 +42,7 @@ use crate::checking::initial::{HINT, State};
 use crate::checking::model::DecodeError;
 use crate::record::abbreviate::shorten;
 use crate::record::encoding::ValueRef;
-use crate::record::history::{History, OpStatus};
+use crate::record::history::History;
 use crate::verdicts::verdict::CheckResult;
 
 mod cycles;
@@ -232,7 +232,8 @@ struct Missing {
 /// Finds polls of messages that were aborted, uncommitted or never sent.
 fn reads(history: &History, operations: &Operations<'_>, findings: &mut Findings<'_>) {
     let any_send = operations.messages.iter().any(|message| message.writer.is_some());
-    for operation in operations.all.iter().filter(|operation| operation.status == OpStatus::Ok) {
+    // The consumer has received a message even if its own transaction has aborted afterwards.
+    for operation in &operations.all {
         let call = operation.call as usize;
         let shown = history.origin(call);
         for poll in &operations.polls[operation.polls.clone()] {

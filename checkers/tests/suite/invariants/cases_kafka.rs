@@ -70,6 +70,7 @@ fn small_histories_have_expected_verdicts() {
         ("the last message is not polled", Unknown, "never polled", AB.to_owned() + &poll("x:0=a")),
         ("lost", Invalid, "lost-write", AB.to_owned() + &poll("x:1=b")),
         ("a failed send was polled", Invalid, "G1a", "0 invoke send x=a\n0 fail send x=a\n".to_owned() + &poll("x:0=a")),
+        ("an aborted transaction polled it", Invalid, "G1a", "0 invoke send x=a\n0 fail send x=a\n1 invoke poll\n1 fail poll x:0=a\n".to_owned()),
         ("never sent", Invalid, "never-sent", AB.to_owned() + &poll("x:0=a,1=b,2=c")),
         ("two messages at an offset", Invalid, "inconsistent-offsets", "0 invoke send x=641\n0 ok send x:537=641\n2 invoke send x=645\n2 ok send x:537=645\n".to_owned() + &poll("x:537=641")),
         (

@@ -51,6 +51,42 @@ fn sightings<'h>(entries: &[Entry<'h>], call: usize) -> Vec<Sighting<'h>> {
     entries.iter().map(sighting).collect()
 }
 
+/// The sends of Jepsen's operations, and how far their polls have come.
+#[derive(Default)]
+pub(super) struct Parts<'h> {
+    /// The messages of each operation with an unknown outcome, by its invocation.
+    open: HashMap<usize, Vec<Sighting<'h>>>,
+    senders: HashMap<(Key<'h>, ValueRef<'h>), usize>,
+    /// The polled message with the highest offset.
+    furthest: HashMap<Key<'h>, Sighting<'h>>,
+}
+
+impl<'h> Parts<'h> {
+    fn note(&mut self, operation: &Operation<'h>, sent: &[Sighting<'h>], polled: &[Sighting<'h>]) {
+        self.senders.extend(sent.iter().map(|it| ((it.key, it.message), it.call)));
+        if operation.status() == OpStatus::Info {
+            self.open.insert(operation.call, sent.to_vec());
+        }
+        for it in polled {
+            let furthest = self.furthest.entry(it.key).or_insert(*it);
+            if it.offset > furthest.offset {
+                *furthest = *it;
+            }
+        }
+    }
+
+    /// Returns a message of a transaction that had committed before the event `at`, a polled message that follows it in
+    /// its log, and the sender of that.
+    pub(super) fn passed(&self, transaction: usize, at: usize) -> Option<(&Sighting<'h>, &Sighting<'h>, usize)> {
+        self.open.get(&transaction)?.iter().find_map(|sent| {
+            let later = self.furthest.get(&sent.key)?;
+            let sender = *self.senders.get(&(later.key, later.message))?;
+            let follows = sent.offset.map_or(sender > at, |offset| later.offset > Some(offset));
+            follows.then_some((sent, later, sender))
+        })
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Tally<'h> {
     /// The messages that were acknowledged or read.
@@ -65,6 +101,8 @@ pub(super) struct Tally<'h> {
     pub has_unknown_poll: bool,
     /// Whether the group was asked for all messages at the end, as this workload does.
     pub is_drained: bool,
+    /// What shows, in Jepsen's format, that such a transaction lacks a message.
+    pub parts: Parts<'h>,
     is_transactional: bool,
     /// What each transaction with an unknown outcome has sent, and what it has consumed.
     open: Vec<[Vec<Sighting<'h>>; 2]>,
@@ -167,9 +205,11 @@ impl<'h> Tally<'h> {
             }
         }
         let mut polled = sightings(&polled, operation.call);
+        let sent = sightings(&sent, operation.call);
+        self.parts.note(operation, &sent, &polled);
         self.stored.extend(&polled);
         polled.retain(|_| is_member);
-        self.transaction(status, sightings(&sent, operation.call), polled);
+        self.transaction(status, sent, polled);
     }
 
     /// A transaction with an unknown outcome has committed if anybody has read one of its messages.

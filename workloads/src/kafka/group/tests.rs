@@ -173,3 +173,25 @@ fn jepsens_members_commit_what_they_poll() {
         );
     }
 }
+
+#[test]
+fn a_transaction_of_jepsen_that_has_moved_the_group_must_have_its_messages() {
+    let start = [
+        "1 subscribe [0] ok [0]",
+        "2 subscribe [0] ok [0]",
+        "3 assign [1] ok [1]",
+        r#"0 txn [["send",0,1],["send",0,2]] ok [["send",0,[0,1]],["send",0,[1,2]]]"#,
+    ];
+    for (sent, second, found, expected) in [
+        ("[0,3]", "[1,2]", "[1,4]", "lost"),
+        ("3", "[1,2]", "[1,4]", "lost"),
+        ("[0,3]", "[1,2]", "[0,3],[1,4]", "valid"),
+        ("[0,3]", "[0,1],[1,2]", "[1,4]", "valid"),
+    ] {
+        let open = format!(r#"1 txn [["poll"],["send",1,3]] info [["poll",{{"0":[[0,1]]}}],["send",1,{sent}]]"#);
+        let next = format!(r#"2 txn [["poll"]] ok [["poll",{{"0":[{second}]}}]]"#);
+        let later = r#"0 txn [["send",1,4]] ok [["send",1,[1,4]]]"#;
+        let last = format!(r#"3 txn [["poll"]] ok [["poll",{{"1":[{found}]}}]]"#);
+        assert_eq!(judge("once", &[&start[..], &[&open, &next, later, &last]].concat()), expected, "{sent} {second} {found}");
+    }
+}
