@@ -170,7 +170,11 @@ fn capitals_and_wide_integers_do_not_change_a_verdict() {
     else: yield outcome(int(op.value))";
     let dir = model(step, "reads=['Get'], changes=['Put']");
     let wide = "36893488147419103233";
-    for (put, got, code) in [(json!(u64::MAX), json!(u64::MAX), 0), (json!(u64::MAX), json!(u64::MAX - 1), 1), (json!(wide), json!(wide), 2)] {
+    for (put, got, code) in [
+        (json!(u64::MAX), json!(u64::MAX), 0),
+        (json!(u64::MAX), json!(u64::MAX - 1), 1),
+        (json!(wide), json!(wide), 2),
+    ] {
         check(&dir, json!([[0, "Put", put, "ok", put], [1, "Get", null, "ok", got]])).with_code(code);
     }
 }

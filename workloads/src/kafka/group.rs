@@ -120,12 +120,19 @@ fn without_results(history: &History, tally: &Tally<'_>) -> Option<Finding> {
             history.origin(later.call)
         );
         let witness = Witness { call: later.call, at: later.call, reason };
-        reads.missing_part(history, taken.call, &witness).or_else(|| unpolled_part(history, tally, taken, &witness))
+        reads
+            .missing_part(history, taken.call, &witness)
+            .or_else(|| unpolled_part(history, tally, taken, &witness))
     })
 }
 
 /// Like [`Reads::missing_part`], for Jepsen's format. Nobody has polled any message of this transaction.
-fn unpolled_part(history: &History, tally: &Tally<'_>, taken: &Sighting<'_>, witness: &Witness) -> Option<Finding> {
+fn unpolled_part(
+    history: &History,
+    tally: &Tally<'_>,
+    taken: &Sighting<'_>,
+    witness: &Witness,
+) -> Option<Finding> {
     let (missing, later, sender) = tally.parts.passed(taken.call, history.partner(witness.call)?)?;
     let sentence = format!(
         "the transaction at event {} has committed, because {}, but its message {} was never polled, although a later \

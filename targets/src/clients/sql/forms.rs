@@ -68,8 +68,13 @@ fn names<T>(all: &'static [(&'static str, T)]) -> impl Iterator<Item = &'static 
 
 /// Validates the value of [`FIELD`].
 pub(super) fn check(value: &str) -> Result<(), String> {
-    let known: Vec<_> =
-        [ALL].into_iter().chain(names(SEARCHES)).chain(names(WRITES)).chain(names(KEY_TYPES)).chain([OLD_ROWS]).collect();
+    let known: Vec<_> = [ALL]
+        .into_iter()
+        .chain(names(SEARCHES))
+        .chain(names(WRITES))
+        .chain(names(KEY_TYPES))
+        .chain([OLD_ROWS])
+        .collect();
     let unknown = value.split('+').find(|name| !known.contains(name)).filter(|_| value != PLAIN);
     unknown.map_or(Ok(()), |name| {
         Err(format!(

@@ -217,6 +217,9 @@ mod tests {
     #[test]
     fn a_counter_or_an_account_has_the_sum_of_its_rows() {
         let rows = ["45", "43"].map(str::to_owned);
-        assert_eq!([0, 1, 2].map(|count| total(value_of(&rows[..count]))), ["null", "45", "88"].map(from_text));
+        assert_eq!(
+            [0, 1, 2].map(|count| total(value_of(&rows[..count]))),
+            ["null", "45", "88"].map(from_text)
+        );
     }
 }

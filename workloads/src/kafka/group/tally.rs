@@ -77,7 +77,11 @@ impl<'h> Parts<'h> {
 
     /// Returns a message of a transaction that had committed before the event `at`, a polled message that follows it in
     /// its log, and the sender of that.
-    pub(super) fn passed(&self, transaction: usize, at: usize) -> Option<(&Sighting<'h>, &Sighting<'h>, usize)> {
+    pub(super) fn passed(
+        &self,
+        transaction: usize,
+        at: usize,
+    ) -> Option<(&Sighting<'h>, &Sighting<'h>, usize)> {
         self.open.get(&transaction)?.iter().find_map(|sent| {
             let later = self.furthest.get(&sent.key)?;
             let sender = *self.senders.get(&(later.key, later.message))?;
@@ -123,7 +127,7 @@ impl<'h> Tally<'h> {
                 (Some(batch), _) if is_made && !batch.is_abort => tally.commit(&operation, &batch),
                 (None, "subscribe") if is_made => _ = tally.subscribed.insert(operation.process()),
                 (None, "assign") if is_made => _ = tally.subscribed.remove(&operation.process()),
-                (None, "send" | "poll" | "txn") if is_made => match operation.invocation.value.get("key") {
+                (None, "send" | "poll" | "txn") => match operation.invocation.value.get("key") {
                     Some(key) => tally.single(&operation, key),
                     None => tally.steps(&operation),
                 },
@@ -201,7 +205,7 @@ impl<'h> Tally<'h> {
             } else if let Some(found) = step.as_pair().and_then(|(_, found)| entries(found)) {
                 polled.extend(found);
             } else {
-                self.has_unknown_poll |= is_member && status != OpStatus::Ok;
+                self.has_unknown_poll |= is_member && status == OpStatus::Info;
             }
         }
         let mut polled = sightings(&polled, operation.call);
@@ -209,7 +213,9 @@ impl<'h> Tally<'h> {
         self.parts.note(operation, &sent, &polled);
         self.stored.extend(&polled);
         polled.retain(|_| is_member);
-        self.transaction(status, sent, polled);
+        if status != OpStatus::Fail {
+            self.transaction(status, sent, polled);
+        }
     }
 
     /// A transaction with an unknown outcome has committed if anybody has read one of its messages.

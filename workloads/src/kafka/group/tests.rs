@@ -188,10 +188,15 @@ fn a_transaction_of_jepsen_that_has_moved_the_group_must_have_its_messages() {
         ("[0,3]", "[1,2]", "[0,3],[1,4]", "valid"),
         ("[0,3]", "[0,1],[1,2]", "[1,4]", "valid"),
     ] {
-        let open = format!(r#"1 txn [["poll"],["send",1,3]] info [["poll",{{"0":[[0,1]]}}],["send",1,{sent}]]"#);
+        let open =
+            format!(r#"1 txn [["poll"],["send",1,3]] info [["poll",{{"0":[[0,1]]}}],["send",1,{sent}]]"#);
         let next = format!(r#"2 txn [["poll"]] ok [["poll",{{"0":[{second}]}}]]"#);
         let later = r#"0 txn [["send",1,4]] ok [["send",1,[1,4]]]"#;
         let last = format!(r#"3 txn [["poll"]] ok [["poll",{{"1":[{found}]}}]]"#);
-        assert_eq!(judge("once", &[&start[..], &[&open, &next, later, &last]].concat()), expected, "{sent} {second} {found}");
+        assert_eq!(
+            judge("once", &[&start[..], &[&open, &next, later, &last]].concat()),
+            expected,
+            "{sent} {second} {found}"
+        );
     }
 }

@@ -39,7 +39,10 @@ impl Declaration {
     /// Returns the model's own spelling, because the readers of histories put names such as `Put` in lower case.
     pub(super) fn spelling<'a>(&'a self, f: &'a str) -> &'a str {
         let names = || self.reads.iter().chain(&self.changes).map(String::as_str);
-        names().find(|name| *name == f).or_else(|| names().find(|name| name.eq_ignore_ascii_case(f))).unwrap_or(f)
+        names()
+            .find(|name| *name == f)
+            .or_else(|| names().find(|name| name.eq_ignore_ascii_case(f)))
+            .unwrap_or(f)
     }
 
     /// Returns whether the program judges the recorded result of this change.
@@ -117,7 +120,9 @@ pub(super) fn canonical_result(mut value: Json) -> String {
 pub(super) fn has_wide_integer(line: &[u8]) -> bool {
     fn is_rounded(value: &Json) -> bool {
         match value {
-            Json::Number(number) => number.is_f64() && number.as_f64().is_some_and(|it| it.abs() >= i64::MAX as f64),
+            Json::Number(number) => {
+                number.is_f64() && number.as_f64().is_some_and(|it| it.abs() >= i64::MAX as f64)
+            }
             Json::Array(items) => items.iter().any(is_rounded),
             Json::Object(fields) => fields.values().any(is_rounded),
             _ => false,

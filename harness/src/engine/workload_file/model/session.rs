@@ -12,7 +12,9 @@ use serde::de::DeserializeOwned;
 use serving::internal::child::Child;
 
 use super::Launch;
-use super::protocol::{Answer, Declaration, Kind, Outcome, canonical, canonical_result, has_wide_integer, reordered};
+use super::protocol::{
+    Answer, Declaration, Kind, Outcome, canonical, canonical_result, has_wide_integer, reordered,
+};
 use crate::engine::workload_file::program::{self, last_lines, parse, problem, with_cause};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -231,7 +233,10 @@ impl Session {
 fn exchange<T: DeserializeOwned>(child: &mut Child, line: &str, limit: Duration) -> Result<T, Failure> {
     let answer = child.ask(line.as_bytes(), limit).map_err(problem);
     let read = |answer: Vec<u8>| match has_wide_integer(&answer) {
-        true => Err("gave an integer that does not fit into 64 bits; give it as text, as the history does".to_owned()),
+        true => {
+            Err("gave an integer that does not fit into 64 bits; give it as text, as the history does"
+                .to_owned())
+        }
         false => parse(&answer),
     };
     answer.and_then(read).map_err(|problem| Failure::of(child, &problem))
