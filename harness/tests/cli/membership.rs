@@ -92,6 +92,34 @@ fn a_removal_that_fails_and_then_takes_effect_is_undone() {
 }
 
 #[test]
+#[ignore = "slow: run by ci/nightly"]
+fn several_late_removals_are_undone() {
+    let dir = TestDir::new();
+    let remove = after_the_first(&dir, "remove", "remove", "(sleep 4; ask $1 $2) >/dev/null 2>&1 & exit 1");
+    let target = store(&dir, &format!("{remove}\nwithin = 3"));
+    let ended =
+        finish(dir.run(&format!("{target} -f membership:replace {}", SHORT.replace("-t 3s", "-t 10s"))));
+    assert_says(ended, "held: consistent, recovered");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_member_that_loses_its_vote_later_has_not_recovered() {
+    let dir = TestDir::new();
+    // The change of n3 in the load costs n1 its vote.
+    let mark = dir.path().join("demoted").display().to_string();
+    let add = after_the_first(&dir, "add", "join", &format!("touch {mark}; ask $1 $2"));
+    let list = format!(
+        r#"list = ["sh", "-c", "curl -fsS {{{{ via.client_ip }}}}:7000/members/ | tr , '\\n' | sed \"$(test -e {mark} && echo '1s/$/ learner/')\""]"#
+    );
+    let lines = format!(
+        "{add}\n{list}\nentries = \"text | lines\"\nvotes = \"'learner' not in member\"\nwithin = 5\ntimeout = 2"
+    );
+    let ended = finish(dir.run(&format!("{} -f membership:replace@n3 {SHORT}", store(&dir, &lines))));
+    assert_says(ended.with_code(3), "the list of voters lacks n1");
+}
+
+#[test]
 fn live_a_cluster_that_refuses_every_change_has_no_verdict() {
     let dir = TestDir::new();
     let refusal = r#"remove = ["sh", "-c", "echo at least three >&2; exit 1"]"#;

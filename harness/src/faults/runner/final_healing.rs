@@ -47,7 +47,10 @@ impl FaultRunner {
             return None;
         }
         self.members.notice_late_removals().await;
-        self.members.end_all().await.into_iter().next()
+        match self.members.end_all().await.into_iter().next() {
+            None => self.members.lost_vote().await,
+            unfinished => unfinished,
+        }
     }
 
     /// Heals all faults: opens every link, and resumes or starts every server. Records the evidence and

@@ -10,7 +10,7 @@ pub(super) mod preparation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use checkers::Name;
@@ -29,6 +29,7 @@ use crate::faults::kinds::membership::Change;
 /// Some servers are ready only once they are members, so the addition waits no longer for a start.
 const START_PATIENCE: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const LIST_INTERVAL: Duration = Duration::from_secs(1);
 /// The crash reason for a server that exits after its removal.
 const REMOVED: &str = "it was removed from the cluster";
 
@@ -44,6 +45,8 @@ pub(super) struct Members {
     /// Held while a node leaves or joins. Otherwise a join that ends late would forget a newer removal.
     turns: BTreeMap<String, tokio::sync::Mutex<()>>,
     has_joined: AtomicBool,
+    /// The voters before the first change by the user's commands.
+    first_voters: OnceLock<BTreeSet<Name>>,
     /// The step of each node whose removal has failed. An error can hide a change that the cluster commits later.
     refused: Mutex<BTreeMap<String, u64>>,
 }
@@ -84,6 +87,7 @@ impl Members {
             absent: Mutex::default(),
             turns,
             has_joined: AtomicBool::default(),
+            first_voters: OnceLock::new(),
             refused: Mutex::default(),
         }
     }
@@ -203,6 +207,28 @@ impl Members {
             self.rejoin_all(|_| true, &|| false).await;
         }
         self.rejoin_all(|_| true, &|| false).await.error.into_iter().collect()
+    }
+
+    /// Waits until every voter of the beginning votes again, since a change can also cost another node its place.
+    /// Returns why one does not.
+    pub(super) async fn lost_vote(&self) -> Option<String> {
+        let first = self.first_voters.get()?;
+        let membership = self.cluster.adapter().capabilities().membership?;
+        let mut problem = None;
+        let voting = async {
+            loop {
+                let lacking =
+                    membership.members(self.cluster.addresses()).await.map(|voters| first - &voters);
+                problem = match lacking {
+                    Ok(lacking) if lacking.is_empty() => return,
+                    Ok(lacking) => Some(format!("the list of voters lacks {}", as_strs(&lacking).join(", "))),
+                    Err(reason) => Some(reason),
+                };
+                sleep(LIST_INTERVAL).await;
+            }
+        };
+        let late = limited(membership, voting).await.err()?;
+        problem.or(Some(late))
     }
 
     /// Changes the nodes sequentially, because a cluster accepts one change at a time.

@@ -201,24 +201,22 @@ impl Changes<'_> {
     /// Asks all members at once. Returns the list, and the voters that have given it.
     async fn ask_members(&self) -> Result<(Listed, Vec<Name>), Failure> {
         let earlier = self.last_list();
-        // A command without `via` is the same for all, and runs once.
-        let mut askers = BTreeMap::<Vec<String>, Vec<&Name>>::new();
-        for node in &earlier.all {
-            let scope = self.scope(node, node, &earlier)?;
-            askers
-                .entry(self.target.templates.render_all(&self.commands.list, &scope)?)
-                .or_default()
-                .push(node);
-        }
+        let mut known = earlier.all.clone();
         let mut asked = FuturesUnordered::new();
-        for (command, nodes) in &askers {
-            asked.push(async move { (nodes, self.run("list", command).await) });
-        }
-        let mut answers = Vec::new();
+        asked.extend(self.list_commands(&known, &earlier)?.into_iter().map(|it| self.ask(it)));
+        let mut answers = Vec::<(Name, Listed)>::new();
         let mut problem = None;
         while let Some((nodes, output)) = asked.next().await {
-            match output.and_then(|output| self.read(&output, nodes[0], &earlier)) {
-                Ok(listed) => answers.extend(nodes.iter().map(|node| ((*node).clone(), listed.clone()))),
+            let is_new = !earlier.all.contains(&nodes[0]);
+            match output.and_then(|output| self.read(&output, &nodes[0], &earlier)) {
+                // A new server may know nothing yet, so it can only confirm the list of an earlier member.
+                Ok(listed) if is_new && !answers.iter().any(|(_, it)| it.has_members_of(&listed)) => {}
+                Ok(listed) => {
+                    let new = &listed.all - &known;
+                    asked.extend(self.list_commands(&new, &earlier)?.into_iter().map(|it| self.ask(it)));
+                    known.extend(new);
+                    answers.extend(nodes.into_iter().map(|node| (node, listed.clone())));
+                }
                 Err(Failure::Mistake(reason)) => return Err(Failure::Mistake(reason)),
                 Err(failure) => problem = Some(format!("at {}, {}", nodes[0], failure.into_text())),
             }
@@ -233,6 +231,25 @@ impl Changes<'_> {
         };
         let details = Vec::from_iter(answers.iter().map(told).chain(problem)).join("; ");
         Err(Failure::NoAnswer(format!("no majority of the members gave the same list: {details}")))
+    }
+
+    /// Returns the nodes by their command `list`. One without `via` is the same for all, and runs once.
+    fn list_commands(
+        &self,
+        nodes: &BTreeSet<Name>,
+        earlier: &Listed,
+    ) -> Result<BTreeMap<Vec<String>, Vec<Name>>, Failure> {
+        let mut commands = BTreeMap::<_, Vec<Name>>::new();
+        for node in nodes {
+            let command =
+                self.target.templates.render_all(&self.commands.list, &self.scope(node, node, earlier)?)?;
+            commands.entry(command).or_default().push(node.clone());
+        }
+        Ok(commands)
+    }
+
+    async fn ask(&self, (command, nodes): (Vec<String>, Vec<Name>)) -> (Vec<Name>, Result<String, Failure>) {
+        (nodes, self.run("list", &command).await)
     }
 
     /// The first list must have every node. One that `peer` never matches would seem removed, and be wiped.

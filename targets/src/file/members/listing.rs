@@ -20,7 +20,7 @@ pub(in crate::file) struct Listed {
 
 impl Listed {
     /// Entries can differ between servers, for example in who they take for the leader.
-    fn has_members_of(&self, other: &Listed) -> bool {
+    pub(super) fn has_members_of(&self, other: &Listed) -> bool {
         self.voters == other.voters && self.all == other.all
     }
 }
@@ -47,10 +47,11 @@ fn continues(end: Option<char>, mut beside: impl Iterator<Item = char>) -> bool 
 /// Returns the list that a majority of its own voters have given, and those voters.
 ///
 /// An empty server can take itself for a cluster of one. So the members that agree must also be as many as a majority
-/// of the `earlier` voters, less the one that may have left. They need not vote: dqlite demotes one of two members.
+/// of the `earlier` voters, less the one that may have left. They need not vote: dqlite demotes one of two members,
+/// and two late removals can leave a single one.
 pub(super) fn agreed(answers: &[(Name, Listed)], earlier: usize) -> Option<(Listed, Vec<Name>)> {
     answers.iter().find_map(|(_, list)| {
-        let agrees = |(node, other): &&(Name, Listed)| list.all.contains(node) && other.has_members_of(list);
+        let agrees = |(_, other): &&(Name, Listed)| other.has_members_of(list);
         let mut witnesses = Vec::from_iter(answers.iter().filter(agrees).map(|(node, _)| node.clone()));
         let is_widespread = 2 * witnesses.len() > earlier.saturating_sub(1);
         witnesses.retain(|node| list.voters.contains(node));
@@ -99,6 +100,7 @@ mod tests {
         assert_eq!(agreement(&[('a', "ab"), ('c', "ab")], 3), None);
         let empty_server = [('c', "c")];
         assert_eq!(agreement(&empty_server, 3), None);
+        assert_eq!(agreement(&[('a', "c"), ('c', "c")], 3).as_deref(), Some("c"));
         assert_eq!(agreement(&[('a', "a")], 2).as_deref(), Some("a"));
         assert_eq!(agreement(&[('a', ""), ('b', "")], 3), None);
     }

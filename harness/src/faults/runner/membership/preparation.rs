@@ -56,6 +56,7 @@ impl Members {
             return Ok(None);
         };
         let members = membership.members(self.cluster.addresses()).await?;
+        self.first_voters.get_or_init(|| members.clone());
         let statuses = self.cluster.statuses().await;
         let is_primary = |name: &Name| {
             statuses
