@@ -106,17 +106,18 @@ fn several_late_removals_are_undone() {
 #[ignore = "slow: run by ci/nightly"]
 fn a_member_that_loses_its_vote_later_has_not_recovered() {
     let dir = TestDir::new();
-    // The change of n3 in the load costs n1 its vote.
-    let mark = dir.path().join("demoted").display().to_string();
-    let add = after_the_first(&dir, "add", "join", &format!("touch {mark}; ask $1 $2"));
-    let list = format!(
-        r#"list = ["sh", "-c", "curl -fsS {{{{ via.client_ip }}}}:7000/members/ | tr , '\\n' | sed \"$(test -e {mark} && echo '1s/$/ learner/')\""]"#
+    // The first change of the load costs another node its vote, and the cluster refuses all later ones.
+    let mark = dir.path().join("joined").display().to_string();
+    let add = after_the_first(&dir, "add", "join", &format!("ask $1 $2; echo $2 >{mark}"));
+    let demote = r#"joined && !index($0, joined) && !done++ { $0 = $0 " learner" } 1"#;
+    let script = format!("curl -fsS $1:7000/members/ | tr , '\\n' | awk -v joined=$(cat {mark}) '{demote}'");
+    let list = format!(r#"list = ["sh", "{}", "{{{{ via.client_ip }}}}"]"#, dir.file("list.sh", &script));
+    let remove = format!(
+        r#"remove = ["sh", "-c", "test ! -e {mark} && curl -fsS {{{{ via.client_ip }}}}:7000/remove/{{{{ node.ip }}}}"]"#
     );
-    let lines = format!(
-        "{add}\n{list}\nentries = \"text | lines\"\nvotes = \"'learner' not in member\"\nwithin = 5\ntimeout = 2"
-    );
-    let ended = finish(dir.run(&format!("{} -f membership:replace@n3 {SHORT}", store(&dir, &lines))));
-    assert_says(ended.with_code(3), "the list of voters lacks n1");
+    let votes = "entries = \"text | lines\"\nvotes = \"'learner' not in member\"";
+    let ended = run(&dir, &format!("{add}\n{list}\n{remove}\n{votes}\nwithin = 3\ntimeout = 2"), "");
+    assert_says(ended.with_code(3), "the list of voters lacks n");
 }
 
 #[test]

@@ -122,7 +122,11 @@ fn a_reader_that_leaves_its_primary_gets_no_writes() {
         nodes[1].request("replicaof no one");
         nodes[1].request("client kill type normal");
     };
-    drill(&TestDir::new(), &with_reader(&nodes, &nodes[1].address()), leave).with_code(3);
+    let dir = TestDir::new();
+    let ended = drill(&dir, &with_reader(&nodes, &nodes[1].address()), leave);
+    assert_says(&ended.with_code(2).stdout, "each claim to be primary");
+    let at_reader = |event: &serde_json::Value| event["f"] == "add" && event["node"] == nodes[1].address();
+    assert!(!dir.history().into_iter().filter(is_ok).any(|event| at_reader(&event)));
 }
 
 #[test]
