@@ -106,18 +106,32 @@ fn several_late_removals_are_undone() {
 #[ignore = "slow: run by ci/nightly"]
 fn a_member_that_loses_its_vote_later_has_not_recovered() {
     let dir = TestDir::new();
-    // The first change of the load costs another node its vote, and the cluster refuses all later ones.
+    // The first change of the load costs another node its vote, and no later change may repair that.
     let mark = dir.path().join("joined").display().to_string();
-    let add = after_the_first(&dir, "add", "join", &format!("ask $1 $2; echo $2 >{mark}"));
+    let add = after_the_first(&dir, "add", "join", &format!("ask $1 $2; test -e {mark} || echo $2 >{mark}"));
     let demote = r#"joined && !index($0, joined) && !done++ { $0 = $0 " learner" } 1"#;
     let script = format!("curl -fsS $1:7000/members/ | tr , '\\n' | awk -v joined=$(cat {mark}) '{demote}'");
     let list = format!(r#"list = ["sh", "{}", "{{{{ via.client_ip }}}}"]"#, dir.file("list.sh", &script));
-    let remove = format!(
-        r#"remove = ["sh", "-c", "test ! -e {mark} && curl -fsS {{{{ via.client_ip }}}}:7000/remove/{{{{ node.ip }}}}"]"#
-    );
     let votes = "entries = \"text | lines\"\nvotes = \"'learner' not in member\"";
-    let ended = run(&dir, &format!("{add}\n{list}\n{remove}\n{votes}\nwithin = 3\ntimeout = 2"), "");
+    let ended = run(&dir, &format!("{add}\n{list}\n{votes}\nwithin = 3\ntimeout = 2"), "");
     assert_says(ended.with_code(3), "the list of voters lacks n");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_removal_that_the_cluster_forgets_has_not_recovered() {
+    let dir = TestDir::new();
+    let marks = dir.path().display().to_string();
+    let remove = after_the_first(&dir, "remove", "remove", &format!("ask $1 $2; echo $2 >{marks}/gone"));
+    // The test brings the node back into the list once its removal is confirmed.
+    let script = format!("curl -fsS $1:7000/members/ && if [ -e {marks}/back ]; then cat {marks}/gone; fi");
+    let list = format!(r#"list = ["sh", "{}", "{{{{ via.client_ip }}}}"]"#, dir.file("list.sh", &script));
+    let target = store(&dir, &format!("{remove}\n{list}\nentries = \"text | lines\""));
+    let flags = SHORT.replace("-t 3s", "-t 15s").replace("500ms", "5s");
+    let mut running = Running::start(dir.run(&format!("{target} -f membership:remove {flags}")));
+    running.await_some("a removal", |_| (changes(&dir) > 0).then_some(()));
+    dir.file("back", "");
+    assert_says(running.end_within(Duration::from_secs(300)).with_code(3), "is a voter again");
 }
 
 #[test]

@@ -113,10 +113,10 @@ impl Membership for FileTarget {
     }
 
     async fn try_remove(&self, cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), ChangeError> {
-        self.generations().entry(node.name.clone()).or_default().is_leaving = true;
         if let Some(changes) = self.changes(cluster) {
             return changes.remove(node).await;
         }
+        self.note_leaving(&node.name);
         let peer = self.member_address(node).map_err(ChangeError::Unsettled)?.peer;
         let listed = self.reconcile(cluster, Some(node), MembershipGoal::Stranger(&peer)).await;
         listed.map(drop).map_err(ChangeError::Unsettled)
@@ -159,6 +159,10 @@ impl Membership for FileTarget {
 impl FileTarget {
     pub(super) fn generations(&self) -> MutexGuard<'_, BTreeMap<Name, Generation>> {
         self.generations.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn note_leaving(&self, node: &Name) {
+        self.generations().entry(node.clone()).or_default().is_leaving = true;
     }
 
     fn means(&self) -> Option<&Means> {

@@ -70,6 +70,8 @@ pub struct Cluster {
     started: Notify,
     /// Nodes that join a running cluster when they are started.
     joining: Mutex<BTreeSet<String>>,
+    /// The nodes that nobody may ask for their status.
+    unprobed: Mutex<BTreeSet<String>>,
     /// The options of upgraded nodes.
     own_options: Mutex<BTreeMap<String, TargetOptions>>,
     /// The variables that the run adds to the environment of each node's processes.
@@ -100,6 +102,7 @@ impl Cluster {
             starts,
             started: Notify::new(),
             joining,
+            unprobed: Mutex::default(),
             own_options: Mutex::default(),
             variables: Mutex::default(),
             processes: Mutex::default(),
@@ -390,15 +393,33 @@ impl Cluster {
     /// Fails if the node is unknown or the server does not respond.
     pub async fn status(&self, name: &str) -> Result<NodeStatus, String> {
         let handle = self.handle(name).map_err(|error| error.to_string())?;
+        if self.unprobed().contains(name) {
+            return Err("it is leaving the cluster".to_owned());
+        }
         self.target.status(&handle.address).await
+    }
+
+    /// Sends a node no probes during its removal, because they make a removed member of etcd 3.4 panic.
+    #[doc(hidden)]
+    pub async fn without_probes<T>(&self, name: &str, removal: impl Future<Output = T>) -> T {
+        struct Unprobed<'a>(&'a Cluster, &'a str);
+        impl Drop for Unprobed<'_> {
+            fn drop(&mut self) {
+                self.0.unprobed().remove(self.1);
+            }
+        }
+        self.unprobed().insert(name.to_owned());
+        let _until_the_end = Unprobed(self, name);
+        removal.await
+    }
+
+    fn unprobed(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
+        self.unprobed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Asks all servers for their status concurrently.
     pub async fn statuses(&self) -> Vec<(String, Result<NodeStatus, String>)> {
-        let asked = self
-            .addresses
-            .iter()
-            .map(|address| async { (address.name.to_string(), self.target.status(address).await) });
+        let asked = self.addresses.iter().map(|it| async { (it.name.to_string(), self.status(&it.name).await) });
         futures_all(asked).await
     }
 

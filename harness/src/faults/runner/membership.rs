@@ -65,6 +65,8 @@ enum Stage {
     /// The cluster has not confirmed the removal, so the node has its data.
     Leaving,
     Wiped,
+    /// The cluster may have been asked to add it.
+    Adding,
     /// Its new server has been started, or is about to be.
     Joining,
 }
@@ -368,6 +370,15 @@ impl Members {
         membership: &dyn Membership,
         node: &NodeAddress,
     ) -> Result<BTreeSet<Name>, ChangeError> {
+        let removal = self.remove_and_wipe(membership, node);
+        if simulator::is_active() { removal.await } else { self.cluster.without_probes(&node.name, removal).await }
+    }
+
+    async fn remove_and_wipe(
+        &self,
+        membership: &dyn Membership,
+        node: &NodeAddress,
+    ) -> Result<BTreeSet<Name>, ChangeError> {
         let all = self.cluster.addresses();
         if membership.rules().stops_first {
             self.kill(&node.name).await.map_err(ChangeError::Unsettled)?;
@@ -464,6 +475,13 @@ impl Members {
         {
             self.stay(step, name).await?;
             return Ok(json!({"node": name, "is": "a member", "because": reason}));
+        }
+        // Otherwise a cluster that has forgotten a removal would seem to have added the node.
+        if stage == Stage::Wiped && membership.rules().has_own_commands && self.is_member(membership, &address.name).await? {
+            return Err(format!("{name} is a voter again, although the cluster had confirmed its removal"));
+        }
+        if stage != Stage::Joining {
+            self.set_stage(name, Stage::Adding);
         }
         self.cluster.set_joining(name, true);
         if membership.joining_order() == JoiningOrder::AddThenStart && stage != Stage::Joining {

@@ -137,6 +137,16 @@ impl Changes<'_> {
     }
 
     pub(super) async fn remove(&self, node: &NodeAddress) -> Result<(), ChangeError> {
+        // Removing and adding a node that has lost its vote by itself would hide that. A cluster may drop one that the
+        // harness has just stopped.
+        let is_repeated = self.target.generations().get(&node.name).is_some_and(|it| it.is_leaving);
+        if !is_repeated && !self.commands.stops_first {
+            let listed = self.list().await.map_err(ChangeError::Unsettled)?;
+            if !listed.voters.contains(&node.name) {
+                return Err(ChangeError::Refused("it is no voter, although nobody has removed it".to_owned()));
+            }
+        }
+        self.target.note_leaving(&node.name);
         self.reach(node, Goal::Absent).await
     }
 

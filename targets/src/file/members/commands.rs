@@ -27,7 +27,7 @@ pub(super) struct Commands {
     /// An expression that says whether an entry is that of a voter. Without it, each is.
     pub(super) votes: Option<Text>,
     pub(super) adds_first: bool,
-    stops_first: bool,
+    pub(super) stops_first: bool,
     /// No attempt at a change begins after this time.
     pub(super) within: Duration,
     /// The time for one command.
@@ -97,7 +97,8 @@ impl Commands {
 
     pub(super) fn rules(&self) -> ChangeRules {
         ChangeRules {
-            // Only a safeguard: the last attempt has a command and three lists, and pauses between them.
+            // Only a safeguard: the last attempt has a command and three lists, and pauses between them. The first list of
+            // a removal has the rest.
             limit: self.within + 4 * self.timeout + DEFAULT_WITHIN,
             has_own_commands: true,
             stops_first: self.stops_first,
