@@ -180,6 +180,25 @@ fn capitals_and_wide_integers_do_not_change_a_verdict() {
 }
 
 #[test]
+fn results_may_be_as_the_helpers_of_clients_record_them() {
+    let step = "
+    if op.f == 'swap': yield outcome(op.value, result=state)
+    elif not op.is_answered or op.result == state: yield outcome(op.value)";
+    let dir = model(step, "changes=['swap', 'judged'], with_result=['judged'], independent_keys=True");
+    for f in ["swap", "judged"] {
+        for (previous, code) in [(json!(1), 0), (json!(["k", 1]), 0), (json!(3), 1), (json!(["k", 2]), 1)] {
+            // The first result was null, so the history repeats the request.
+            let operations = json!([
+                [0, f, ["k", 1], "ok", ["k", 1]],
+                [2, "crash", null, "info", null],
+                [1, f, ["k", 2], "ok", previous]
+            ]);
+            assert_ne!(check(&dir, operations).status.code() == Some(1), code == 0, "{f} {previous}");
+        }
+    }
+}
+
+#[test]
 fn a_mistake_in_the_model_is_never_a_violation() {
     for (step, declaration, code, cause) in [
         (REGISTER, "reads=['read']", 254, "the model does not declare `write`"),
@@ -242,6 +261,48 @@ fn a_workload_file_uses_its_model_and_a_stored_run_does_not() {
         ),
     );
     assert_says(run("").with_code(254), "the model does not declare `cas`");
+}
+
+#[test]
+#[ignore = "needs Go: run by ci/nightly"]
+fn habits_of_go_do_not_change_a_verdict() {
+    let dir = TestDir::new();
+    fs::create_dir(dir.path().join("model")).unwrap();
+    dir.file(
+        "model/model.go",
+        &fs::read_to_string(format!("{ROOT}/targets/helpers/go/stormglass/model/model.go")).unwrap(),
+    );
+    dir.file("go.mod", "module m\ngo 1.19\n");
+    let program = r#"package main
+import "m/model"
+type state struct { Items map[string]any; HIDDEN }
+func step(s state, op model.Operation) []model.Outcome[state] {
+    var values []any
+    for _, value := range s.Items { values = append(values, value) }
+    if op.F == "read" { return model.Returns(s, values) }
+    dropped := model.To(s)
+    s.Items["k"] = op.Value
+    return append(dropped, model.To(s)...)
+}
+func main() {
+    initial := state{Items: map[string]any{}}
+    model.Serve(model.Model[state]{Initial: initial, Reads: []string{"read"}, Changes: []string{"offer"}, Step: step})
+}"#;
+    for (hidden, read, code) in [("", json!([]), 0), ("", json!([2]), 1), ("count int", json!([]), 254)] {
+        dir.file("main.go", &program.replace("HIDDEN", hidden));
+        assert!(
+            Command::new("go")
+                .args(["build", "-o", "program"])
+                .current_dir(dir.path())
+                .status()
+                .unwrap()
+                .success()
+        );
+        let start = [json!([0, "offer", 1, "ok", 1]), json!([1, "read", null, "ok", read])];
+        let end = [json!([0, "offer", 3, "ok", 3]), json!([1, "read", null, "ok", [3]])];
+        history(&dir, json!([start, end].concat()));
+        finish(in_dir(&dir, &["check", "h.jsonl", "--model", "./program"])).with_code(code);
+    }
 }
 
 #[test]

@@ -419,7 +419,8 @@ impl Cluster {
 
     /// Asks all servers for their status concurrently.
     pub async fn statuses(&self) -> Vec<(String, Result<NodeStatus, String>)> {
-        let asked = self.addresses.iter().map(|it| async { (it.name.to_string(), self.status(&it.name).await) });
+        let asked =
+            self.addresses.iter().map(|it| async { (it.name.to_string(), self.status(&it.name).await) });
         futures_all(asked).await
     }
 

@@ -371,7 +371,11 @@ impl Members {
         node: &NodeAddress,
     ) -> Result<BTreeSet<Name>, ChangeError> {
         let removal = self.remove_and_wipe(membership, node);
-        if simulator::is_active() { removal.await } else { self.cluster.without_probes(&node.name, removal).await }
+        if simulator::is_active() {
+            removal.await
+        } else {
+            self.cluster.without_probes(&node.name, removal).await
+        }
     }
 
     async fn remove_and_wipe(
@@ -477,7 +481,10 @@ impl Members {
             return Ok(json!({"node": name, "is": "a member", "because": reason}));
         }
         // Otherwise a cluster that has forgotten a removal would seem to have added the node.
-        if stage == Stage::Wiped && membership.rules().has_own_commands && self.is_member(membership, &address.name).await? {
+        if stage == Stage::Wiped
+            && membership.rules().has_own_commands
+            && self.is_member(membership, &address.name).await?
+        {
             return Err(format!("{name} is a voter again, although the cluster had confirmed its removal"));
         }
         if stage != Stage::Joining {

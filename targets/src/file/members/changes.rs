@@ -143,7 +143,9 @@ impl Changes<'_> {
         if !is_repeated && !self.commands.stops_first {
             let listed = self.list().await.map_err(ChangeError::Unsettled)?;
             if !listed.voters.contains(&node.name) {
-                return Err(ChangeError::Refused("it is no voter, although nobody has removed it".to_owned()));
+                return Err(ChangeError::Refused(
+                    "it is no voter, although nobody has removed it".to_owned(),
+                ));
             }
         }
         self.target.note_leaving(&node.name);

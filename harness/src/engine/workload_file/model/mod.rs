@@ -21,6 +21,7 @@ use checkers::model::DecodeError;
 use checkers::{Budget, CheckResult, Checker, History, Linearizability, Verdict};
 use results::headline::PROGRAM;
 use serde_json::Value as Json;
+use workloads::client::CRASH;
 
 use session::{Failure, Session};
 use view::View;
@@ -57,7 +58,10 @@ impl ModelProgram {
     /// Starts the program, and fails unless it declares each of these operations.
     pub(crate) fn require<'a>(&self, operations: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
         let session = lock(self.session().map_err(Failure::sentence)?);
-        operations.into_iter().try_for_each(|f| session.declaration.kind_of(f).map(drop))
+        operations
+            .into_iter()
+            .filter(|f| *f != CRASH)
+            .try_for_each(|f| session.declaration.kind_of(f).map(drop))
     }
 
     fn session(&self) -> Result<&Mutex<Session>, &Failure> {

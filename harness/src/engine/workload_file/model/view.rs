@@ -9,6 +9,7 @@ use checkers::model::{DecodeError, Decoded, Model, Recorded};
 use checkers::{Value, ValueRef};
 use results::text::shorten;
 use serde_json::{Value as Json, json};
+use workloads::client::CRASH;
 
 use super::lock;
 use super::protocol::{Kind, canonical};
@@ -43,13 +44,15 @@ struct Objects {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Input {
     request: Request,
+    /// The request and the result if the client has got null. A history then repeats the argument.
+    if_null: Option<(Request, Id)>,
     object: usize,
     index: usize,
 }
 
 impl PartialEq for Input {
     fn eq(&self, other: &Self) -> bool {
-        self.request == other.request
+        (self.request, self.if_null) == (other.request, other.if_null)
     }
 }
 
@@ -112,12 +115,19 @@ impl<'a> View<'a> {
             requests.push(Vec::new());
         }
         requests[object].push(request);
-        Input { request, object, index: requests[object].len() - 1 }
+        Input { request, if_null: None, object, index: requests[object].len() - 1 }
     }
 }
 
-fn fits(next: &Next, recorded: Option<&Id>) -> bool {
-    next.result.zip(recorded).is_none_or(|(result, recorded)| result == *recorded)
+/// Returns the ways to understand an operation, each with its result.
+fn readings(input: &Input, output: Option<&Id>) -> impl Iterator<Item = (Input, Option<Id>)> {
+    let if_null = input.if_null.filter(|_| output.is_some());
+    let other = if_null.map(|(request, null)| (Input { request, ..*input }, Some(null)));
+    [(*input, output.copied())].into_iter().chain(other)
+}
+
+fn fits(next: &Next, recorded: Option<Id>) -> bool {
+    next.result.zip(recorded).is_none_or(|(result, recorded)| result == recorded)
 }
 
 fn to_json(value: ValueRef<'_>) -> Json {
@@ -136,6 +146,8 @@ fn without_key<'h>(
         Some((_, Some((own, result)))) if own == key => Some(result),
         // A change may end without a result.
         Some((result, _)) if result.is_nil() && kind == Kind::Change => None,
+        // The helpers of clients add the key only in place of a null.
+        Some((result, _)) if !argument.is_nil() => Some(result),
         Some((result, _)) => {
             return Err(it.bad_completion(problem(result) + ", with the key of the invocation"));
         }
@@ -158,15 +170,21 @@ impl Model for View<'_> {
     }
 
     fn step(&self, state: &Id, input: &Input, output: Option<&Id>) -> Vec<Id> {
-        self.outcomes(*state, input, |outcomes| {
-            let mut states = Vec::from_iter(outcomes.iter().filter(|it| fits(it, output)).map(|it| it.state));
-            states.dedup();
-            states
-        })
+        let mut states = Vec::new();
+        for (input, output) in readings(input, output) {
+            self.outcomes(*state, &input, |outcomes| {
+                states.extend(outcomes.iter().filter(|it| fits(it, output)).map(|it| it.state));
+            });
+        }
+        states.sort_unstable();
+        states.dedup();
+        states
     }
 
     fn accepts(&self, state: &Id, input: &Input, output: Option<&Id>) -> bool {
-        self.outcomes(*state, input, |outcomes| outcomes.iter().any(|next| fits(next, output)))
+        readings(input, output).any(|(input, output)| {
+            self.outcomes(*state, &input, |outcomes| outcomes.iter().any(|next| fits(next, output)))
+        })
     }
 
     fn is_read_only(&self, input: &Input, _: Option<&Id>) -> bool {
@@ -176,7 +194,10 @@ impl Model for View<'_> {
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
         let mut session = lock(self.session);
         let declaration = &session.declaration;
-        let kind = declaration.kind_of(operation.f).map_err(|problem| operation.bad_call(problem))?;
+        let kind = match declaration.kind_of(operation.f) {
+            Err(_) if operation.f == CRASH => return Ok(None),
+            kind => kind.map_err(|problem| operation.bad_call(problem))?,
+        };
         if operation.fate == OpStatus::Fail || kind == Kind::Read && operation.result.is_none() {
             return Ok(None);
         }
@@ -187,16 +208,22 @@ impl Model for View<'_> {
             false => (None, operation.argument, operation.result),
         };
         let f = declaration.spelling(operation.f);
-        let mut request = json!({"f": f, "value": to_json(argument)});
-        if let Some(result) = result.filter(|_| declaration.with_result.iter().any(|name| name == f)) {
-            request["result"] = to_json(result);
-        }
+        let has_result = declaration.with_result.iter().any(|name| name == f);
+        let mut fields = json!({"f": f, "value": to_json(argument)});
         if declaration.with_process {
-            request["process"] = json!(operation.process.number());
+            fields["process"] = json!(operation.process.number());
         }
-        let request = session.request(canonical(request), kind);
-        let output = result.map(|result| session.id_of(canonical(to_json(result))));
-        Ok(Some(Decoded { input: self.place(&key, request), key, output }))
+        let mut number = |result: Option<Json>| {
+            let mut fields = fields.clone();
+            if let Some(result) = result.clone().filter(|_| has_result) {
+                fields["result"] = result;
+            }
+            (session.request(canonical(fields), kind), result.map(|result| session.id_of(canonical(result))))
+        };
+        let (request, output) = number(result.map(to_json));
+        let is_repeated = result == Some(argument) && !argument.is_nil();
+        let if_null = is_repeated.then(|| number(Some(Json::Null))).and_then(|(it, null)| Some((it, null?)));
+        Ok(Some(Decoded { input: Input { if_null, ..self.place(&key, request) }, key, output }))
     }
 
     fn describe(&self, input: &Input, output: Option<&Id>) -> String {
