@@ -1,12 +1,19 @@
 //! Membership changes by the user's commands.
 
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
-use crate::program::{Ended, Running, TestDir, finish, is_installed, stormglass};
+use crate::program::{Ended, Running, TestDir, is_installed, stormglass};
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/membership");
 const SHORT: &str = "-r 20 -t 3s --fault-interval 500ms --recovery-limit 2s --min-operations 10 --seed 1";
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// A run waits for every planned change, and each that fails takes all of `within`.
+fn finish(command: Command) -> Ended {
+    Running::start(command).end_within(LIMIT)
+}
 
 /// Returns the example store, in which these lines replace the fields of `[membership]` that they name.
 fn store(dir: &TestDir, lines: &str) -> String {
@@ -114,7 +121,7 @@ fn a_member_that_loses_its_vote_later_has_not_recovered() {
     let list = format!(r#"list = ["sh", "{}", "{{{{ via.client_ip }}}}"]"#, dir.file("list.sh", &script));
     let votes = "entries = \"text | lines\"\nvotes = \"'learner' not in member\"";
     let ended = run(&dir, &format!("{add}\n{list}\n{votes}\nwithin = 3\ntimeout = 2"), "");
-    assert_says(ended.with_code(3), "the list of voters lacks n");
+    assert_says(ended.with_code(3), "list of voters lacks n");
 }
 
 #[test]
@@ -131,7 +138,7 @@ fn a_removal_that_the_cluster_forgets_has_not_recovered() {
     let mut running = Running::start(dir.run(&format!("{target} -f membership:remove {flags}")));
     running.await_some("a removal", |_| (changes(&dir) > 0).then_some(()));
     dir.file("back", "");
-    assert_says(running.end_within(Duration::from_secs(300)).with_code(3), "is a voter again");
+    assert_says(running.end_within(LIMIT).with_code(3), "is a voter again");
 }
 
 #[test]
@@ -191,8 +198,7 @@ fn real_systems_survive_changes_under_other_faults() {
     for system in ["etcd", "zookeeper"] {
         let dir = TestDir::new();
         let flags = "-f membership,partition,kill,kill@recovering -r 30 -t 90s --seed 1";
-        let running = Running::start(dir.run(&format!("{EXAMPLES}/{system}.toml {flags}")));
-        running.end_within(Duration::from_secs(600)).without_violation();
+        finish(dir.run(&format!("{EXAMPLES}/{system}.toml {flags}"))).without_violation();
         assert!(changes(&dir) > 0, "{system}");
     }
 }

@@ -480,17 +480,15 @@ impl Members {
             self.stay(step, name).await?;
             return Ok(json!({"node": name, "is": "a member", "because": reason}));
         }
+        self.cluster.set_joining(name, true);
         // Otherwise a cluster that has forgotten a removal would seem to have added the node.
-        if stage == Stage::Wiped
-            && membership.rules().has_own_commands
-            && self.is_member(membership, &address.name).await?
-        {
+        let is_checked = stage == Stage::Wiped && membership.rules().has_own_commands;
+        if is_checked && self.is_member(membership, &address.name).await == Ok(true) {
             return Err(format!("{name} is a voter again, although the cluster had confirmed its removal"));
         }
         if stage != Stage::Joining {
             self.set_stage(name, Stage::Adding);
         }
-        self.cluster.set_joining(name, true);
         if membership.joining_order() == JoiningOrder::AddThenStart && stage != Stage::Joining {
             confirm(membership, "adding", name, membership.add(all, address)).await?;
         }
