@@ -393,7 +393,7 @@ impl Cluster {
     /// Fails if the node is unknown or the server does not respond.
     pub async fn status(&self, name: &str) -> Result<NodeStatus, String> {
         let handle = self.handle(name).map_err(|error| error.to_string())?;
-        if self.unprobed().contains(name) {
+        if !self.is_probed(name) {
             return Err("it is leaving the cluster".to_owned());
         }
         self.target.status(&handle.address).await
@@ -411,6 +411,12 @@ impl Cluster {
         self.unprobed().insert(name.to_owned());
         let _until_the_end = Unprobed(self, name);
         removal.await
+    }
+
+    /// Returns `false` during [`Cluster::without_probes`].
+    #[doc(hidden)]
+    pub fn is_probed(&self, name: &str) -> bool {
+        !self.unprobed().contains(name)
     }
 
     fn unprobed(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {

@@ -176,6 +176,9 @@ impl ServerLog {
     }
 
     async fn ask(&self, node: NodeAddress, patience: Duration) {
+        if !self.cluster.is_probed(&node.name) {
+            return;
+        }
         let answer = self.describe(&node, patience).await;
         let Some(ServerInfo { product, version, role, process, .. }) = answer else { return };
         let short = |text: String| shorten(&text, MAX_CHARS);
