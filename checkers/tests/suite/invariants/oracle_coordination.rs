@@ -478,7 +478,7 @@ fn kafka() {
                 {
                     found.insert("lost-write");
                 }
-                if *poll && op.status == OpStatus::Ok {
+                if *poll {
                     match (sender(*message, false), sender(*message, true)) {
                         (Some((writer, _)), _) if writer.call == op.call => {
                             found.insert("precommitted-read");
