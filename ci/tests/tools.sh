@@ -2,8 +2,8 @@
 # The oldest versions of the tools that the tests work with. Scripts read this file at the repository's root.
 
 OLDEST_RUST=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-# Vite, which Vitest uses, needs this one. Debian 12 has version 18.
-OLDEST_NODE=20.19
+# Debian's is older, so ci/setup.sh installs one.
+OLDEST_NODE=26
 # The first with `tomllib`.
 OLDEST_PYTHON=3.11
 

@@ -19,10 +19,10 @@ const SHAPES = {
   ring: "M-4 0a4 4 0 1 0 8 0a4 4 0 1 0 -8 0", disk: "M-4 -3h8v6h-8z", diamond: "M0 -6l6 6l-6 6l-6 -6z",
   crash: "M-5 -5l10 10m0 -10l-10 10", start: "M-6 -4h12l-6 9z", pause: "M-3 -5v10M3 -5v10",
 };
-/** @type {Record<string, keyof SHAPES>} */
+/** @type {Record<string, keyof typeof SHAPES>} */
 const MARKS = {fsync: "disk", crash: "crash", conflict: "crash", fact: "diamond", start: "start", resume: "start", pause: "pause", state: "dot"};
 
-/** @param {keyof SHAPES} name @param {number} x */
+/** @param {keyof typeof SHAPES} name @param {number} x */
 function shape(name, x, isMirrored = false) {
   return svg("svg", {x: x + "%", y: "50%"}, svg("path", {class: "shape-" + name, d: SHAPES[name], transform: isMirrored && "scale(-1 1)"}));
 }
@@ -85,7 +85,7 @@ function messages({data, journal, lanes}, entries) {
   ];
 }
 
-/** Marks on lanes, with a text on the side that has more room. @param {number[]} middles @param {keyof SHAPES} mark @param {...unknown} content */
+/** Marks on lanes, with a text on the side that has more room. @param {number[]} middles @param {keyof typeof SHAPES} mark @param {...unknown} content */
 function note(middles, mark, ...content) {
   const left = Math.min(...middles), right = Math.max(...middles), isLeftward = left > 100 - right + 10, start = isLeftward ? left : right;
   const marks = [left < right && stroke(left, right), middles.map(x => shape(mark, x))], words = el("span", {class: "words"}, content);

@@ -1,6 +1,6 @@
 // Connects a client to Stormglass: extend `Client` and pass the class to `serve`.
 //
-// `stormglass new` wrote this file. It needs Node.js 18 and no packages. The methods and their
+// `stormglass new` wrote this file. It needs Node.js 26 and no packages. The methods and their
 // outcomes are described in docs/reference/clients.md of Stormglass.
 
 import { fstatSync, readFileSync } from "node:fs";

@@ -35,7 +35,7 @@ class Relay {
       this.links.delete(link);
       destination.end();
     });
-    source.on("data", (bytes) => {
+    source.on("data", (/** @type {Buffer} */ bytes) => {
       const rule = this.rule;
       if (rule?.direction === direction && rule.pattern.test(bytes.toString("latin1"))) {
         this.rule = undefined;

@@ -12,7 +12,7 @@ const { Host } = require("./lib/suite/host.js");
 
 /** @typedef {import("./lib/types.js").Target} Target */
 /** @typedef {import("./lib/types.js").StartOptions} StartOptions */
-/** @typedef {{setting: string, link: import("./lib/link.js").Link, stop: () => Promise<void>}} Suite */
+/** @typedef {{setting: string, link: InstanceType<typeof import("./lib/link.js").Link>, stop: () => Promise<void>}} Suite */
 
 /** @type {Suite | undefined} Jest repeats the global set-up in watch mode, and each project can have one. */
 let running;
@@ -61,7 +61,7 @@ async function startSuite(target, options, directory) {
   await host.listen();
   running = {
     setting,
-    link: /** @type {import("./lib/link.js").Link} */ (span.link),
+    link: /** @type {InstanceType<typeof import("./lib/link.js").Link>} */ (span.link),
     stop() {
       running = undefined;
       host.close();

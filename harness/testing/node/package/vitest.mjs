@@ -63,8 +63,8 @@ function fullName(task) {
 }
 
 /**
- * @param {Deployments} deployments
- * @param {import("./lib/deployment.js").Span} span
+ * @param {InstanceType<typeof Deployments>} deployments
+ * @param {InstanceType<typeof import("./lib/deployment.js").Span>} span
  * @param {{fails?: boolean, result: {pending: boolean}}} task
  */
 async function endSkipped(deployments, span, task) {
@@ -80,7 +80,7 @@ async function endSkipped(deployments, span, task) {
 }
 
 /**
- * @param {Deployments} deployments
+ * @param {InstanceType<typeof Deployments>} deployments
  * @param {{task: any, onTestFinished: Function}} context
  */
 function begin(deployments, { task, onTestFinished }) {

@@ -1,4 +1,4 @@
-// Runners ignore some errors, and which ones depends on their version. Also run these with Node.js 22 or later.
+// Runners ignore some errors, and which ones depends on their version.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { JEST, NODE, Project, VITEST, includes } from "./project.mjs";

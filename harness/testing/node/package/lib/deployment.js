@@ -29,7 +29,7 @@ class Span {
   #discarded = [];
 
   /**
-   * @param {Link | SuiteLink} link
+   * @param {InstanceType<typeof Link | typeof SuiteLink>} link
    * @param {string[]} nodes
    * @param {string} file
    */
@@ -41,7 +41,7 @@ class Span {
 
   /**
    * A test continues after its timeout. Its calls fail, so that it does not disturb the next one.
-   * @param {CallSite} site
+   * @param {InstanceType<typeof CallSite>} site
    * @param {string} op
    * @param {object} [fields]
    */

@@ -8,7 +8,7 @@ const { within } = require("./waiting.js");
 const MAX_TRIALS = 10_000;
 const VITEST_SKIP = "VITEST_PENDING";
 
-/** @typedef {import("./deployment.js").Span} Span */
+/** @typedef {InstanceType<typeof import("./deployment.js").Span>} Span */
 /** @typedef {(block: import("./types.js").Block) => unknown} Body */
 
 /** @type {(error: any) => boolean} `instanceof` would count as the test's own check for our error. */

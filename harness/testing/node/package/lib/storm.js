@@ -10,7 +10,7 @@ const OUTSIDE_TEST =
   "`inject` needs a running test, because each test begins with all faults healed; " +
   "call it in the test, or use `fault` with a block. Jest's concurrent tests need `stormTest(target).concurrent`";
 
-/** @typedef {import("./deployment.js").Span} Span */
+/** @typedef {InstanceType<typeof import("./deployment.js").Span>} Span */
 
 /**
  * @param {() => Span} current

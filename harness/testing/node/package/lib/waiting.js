@@ -30,7 +30,7 @@ async function within(limitMs, work, whenLate) {
  * Repeats a check until it returns a truthy value or nothing.
  * @template T
  * @param {() => T | Promise<T>} check
- * @param {{timeout: number, site: import("./failure.js").CallSite, isAbandoned: () => boolean}} limits
+ * @param {{timeout: number, site: InstanceType<typeof import("./failure.js").CallSite>, isAbandoned: () => boolean}} limits
  */
 function retry(check, { timeout, site, isAbandoned }) {
   /** @type {unknown} */

@@ -25,7 +25,7 @@ class Host {
   #variables;
 
   /**
-   * @param {import("../deployment.js").Span} span
+   * @param {InstanceType<typeof import("../deployment.js").Span>} span
    * @param {Record<string, string>} variables
    */
   constructor(span, variables) {
