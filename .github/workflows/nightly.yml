@@ -26,7 +26,7 @@ jobs:
   program:
     runs-on: ubuntu-24.04
     # The image of the stages, because the program links to its C library.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
@@ -43,7 +43,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The tests use Debian's packages, and their namespaces need a privileged container.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     # Above the time limit of ci/nightly, so that it prints its table.
     timeout-minutes: 130

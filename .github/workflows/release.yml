@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The tests use Debian's packages, and their namespaces need a privileged container.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     timeout-minutes: 180
     env:
@@ -43,7 +43,7 @@ jobs:
         # ci/package runs the binary for its man pages, so each architecture has a native runner.
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7

@@ -16,7 +16,7 @@ env:
 jobs:
   package:
     runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7
@@ -32,7 +32,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The suites use Debian's packages, and only the nightly one has faults that need privileges.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: ${{ github.event_name == 'schedule' && '--init --privileged' || '--init' }}
     timeout-minutes: 120
     strategy:
@@ -61,7 +61,7 @@ jobs:
     if: always()
     runs-on: ubuntu-24.04
     # The shards' image, because jobs share a cache only if they have the same compression tools.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v7

@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The tests use Debian's packages, and their namespaces need a privileged container.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     timeout-minutes: 90
     steps:

@@ -21,7 +21,7 @@ include:
 
 package:
   stage: build
-  image: rust:1.95-bookworm
+  image: rust:1.100-bookworm
   timeout: 45 minutes
   rules:
     - when: on_success
@@ -35,7 +35,7 @@ package:
     paths: [dist/]
 
 .stormglass-smoke:
-  image: rust:1.95-bookworm
+  image: rust:1.100-bookworm
   rules:
     - if: $CI_PIPELINE_SOURCE != "schedule"
 
@@ -43,7 +43,7 @@ stormglass-smoke-shard:
   before_script: [ci/setup.sh]
 
 .stormglass-nightly:
-  image: rust:1.95-bookworm
+  image: rust:1.100-bookworm
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"
 

@@ -24,11 +24,11 @@ impl Hasher for FastHasher {
         mixed ^ (mixed >> 29)
     }
     fn write(&mut self, bytes: &[u8]) {
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            self.add(u64::from_le_bytes(chunk.try_into().unwrap_or_default()));
+        let (chunks, rest) = bytes.as_chunks();
+        for chunk in chunks {
+            self.add(u64::from_le_bytes(*chunk));
         }
-        for byte in chunks.remainder() {
+        for byte in rest {
             self.add(u64::from(*byte));
         }
     }

@@ -343,13 +343,9 @@ impl Layer {
         }
     }
 
-    pub(super) fn seek(&self, handle: u64, at: i64, whence: i32) -> io::Result<i64> {
-        let whence = match whence {
-            libc::SEEK_DATA => Whence::SeekData,
-            libc::SEEK_HOLE => Whence::SeekHole,
-            _ => return Err(errno(libc::EINVAL)),
-        };
-        Ok(lseek(self.handle(handle)?.file()?, at, whence)?)
+    pub(super) fn seek(&self, handle: u64, at: u64, whence: Whence) -> io::Result<u64> {
+        let found = lseek(self.handle(handle)?.file()?, at.cast_signed(), whence)?;
+        Ok(found.cast_unsigned())
     }
 
     /// Clears the setuid and setgid bits, as required when another user modifies the file.
@@ -473,7 +469,11 @@ mod tests {
     }
 
     fn create(layer: &Layer, name: &str) -> (Arc<Inode>, u64) {
-        let owner = Owner { uid: nix::unistd::getuid().as_raw(), gid: nix::unistd::getgid().as_raw() };
+        let owner = Owner {
+            uid: nix::unistd::getuid().as_raw(),
+            gid: nix::unistd::getgid().as_raw(),
+            supplementary_gid: None,
+        };
         let (found, handle) =
             layer.create(ROOT, name.as_ref(), NewAttributes { mode: 0o600, owner }).unwrap();
         (found.inode, handle)

@@ -8,10 +8,10 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
     InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
     ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr,
-    Request, TimeOrNow, WriteFlags,
+    Request, SecurityContext, SetAttr, TimeOrNow, Whence, WriteFlags, XattrFlags,
 };
 use nix::sys::stat::{FileStat, Mode, SFlag};
 use nix::sys::time::TimeSpec;
@@ -50,6 +50,9 @@ impl Filesystem for Server {
         for capability in [InitFlags::FUSE_PARALLEL_DIROPS, InitFlags::FUSE_HANDLE_KILLPRIV_V2] {
             let _ = config.add_capabilities(capability);
         }
+        // The first turns a short direct write into `EIO`, and reorders the parts of a large one. The second would
+        // leave it to us to clear the setgid bit.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO | InitFlags::FUSE_SETXATTR_EXT);
         Ok(())
     }
 
@@ -69,18 +72,8 @@ impl Filesystem for Server {
         &self,
         request: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        SetAttr { mode, uid, gid, size, atime, mtime, .. }: SetAttr,
         fh: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
@@ -90,7 +83,7 @@ impl Filesystem for Server {
                 layer.set_attribute(&inode, Attribute::owner, |file| file.set_owner(uid, gid))?;
             }
             if let Some(mode) = mode {
-                let mode = Mode::from_bits_truncate(mode & 0o7777);
+                let mode = Mode::from_bits_truncate(mode.bits().into());
                 layer.set_attribute(&inode, Attribute::permissions, |file| file.set_permissions(mode))?;
             }
             if let Some(size) = size {
@@ -122,12 +115,15 @@ impl Filesystem for Server {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        mode: fuser::Mode,
+        _: fuser::Mode,
         rdev: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
+        let mode = type_bits(kind).bits() | u32::from(mode.bits());
         let made = self.0.create_node(parent.0, name, NewAttributes { mode, owner }, rdev);
         answer!(reply, made, found => entry(reply, &found));
     }
@@ -137,15 +133,16 @@ impl Filesystem for Server {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        mode: fuser::Mode,
+        _: fuser::Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let (change, name) = (change(request, Create, Subject::Entry(parent.0, name)), name.to_owned());
         self.change(
             change,
-            move |layer, _| layer.create_directory(parent.0, &name, NewAttributes { mode, owner }),
+            move |layer, _| layer.create_directory(parent.0, &name, new_attributes(mode, owner)),
             move |done| answer!(reply, done, found => entry(reply, &found)),
         );
     }
@@ -175,6 +172,7 @@ impl Filesystem for Server {
         link_name: &OsStr,
         target: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let (change, link_name, target) = (
@@ -232,17 +230,18 @@ impl Filesystem for Server {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: fuser::Mode,
+        _: fuser::Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let (change, name) = (change(request, Create, Subject::Entry(parent.0, name)), name.to_owned());
         self.change(
             change,
-            move |layer, _| layer.create(parent.0, &name, NewAttributes { mode, owner }),
+            move |layer, _| layer.create(parent.0, &name, new_attributes(mode, owner)),
             move |done| answer!(reply, done, (found, handle) => created(reply, &found, handle)),
         );
     }
@@ -251,14 +250,15 @@ impl Filesystem for Server {
         &self,
         _: &Request,
         parent: INodeNo,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: fuser::Mode,
+        _: fuser::Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let made = self.0.create_unnamed(parent.0, NewAttributes { mode, owner });
+        let made = self.0.create_unnamed(parent.0, new_attributes(mode, owner));
         answer!(reply, made, (found, handle) => created(reply, &found, handle));
     }
 
@@ -382,14 +382,15 @@ impl Filesystem for Server {
         ino: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
         let set = self.0.inode(ino.0).and_then(|inode| {
             self.0.require_space(&inode)?;
             self.0.set_attribute(&inode, Attribute::extended(name), |file| {
-                attributes::set(file, name, value, flags)
+                attributes::set(file, name, value, flags.bits())
             })
         });
         answer!(reply, set, () => reply.ok());
@@ -419,17 +420,21 @@ impl Filesystem for Server {
         fh: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         self.change(
             change(request, Truncate, Subject::File(ino.0)),
-            move |layer, _| layer.allocate(fh.0, offset, length, mode),
+            move |layer, _| layer.allocate(fh.0, offset, length, mode.bits()),
             move |done| answer!(reply, done, () => reply.ok()),
         );
     }
 
-    fn lseek(&self, _: &Request, _: INodeNo, fh: FileHandle, offset: i64, whence: i32, reply: ReplyLseek) {
+    fn lseek(&self, _: &Request, _: INodeNo, fh: FileHandle, offset: u64, whence: Whence, reply: ReplyLseek) {
+        let whence = match whence {
+            Whence::Data => nix::unistd::Whence::SeekData,
+            Whence::Hole => nix::unistd::Whence::SeekHole,
+        };
         answer!(reply, self.0.seek(fh.0, offset, whence), offset => reply.offset(offset));
     }
 }
@@ -486,6 +491,22 @@ impl Server {
 
 fn change<'a>(request: &Request, operation: Operation, subject: Subject<'a>) -> Change<'a> {
     Change { caller: request.pid(), operation, subject, data: &[] }
+}
+
+fn new_attributes(mode: fuser::Mode, owner: Owner) -> NewAttributes {
+    NewAttributes { mode: mode.bits().into(), owner }
+}
+
+fn type_bits(kind: FileType) -> SFlag {
+    match kind {
+        FileType::Directory => SFlag::S_IFDIR,
+        FileType::Symlink => SFlag::S_IFLNK,
+        FileType::NamedPipe => SFlag::S_IFIFO,
+        FileType::Socket => SFlag::S_IFSOCK,
+        FileType::CharDevice => SFlag::S_IFCHR,
+        FileType::BlockDevice => SFlag::S_IFBLK,
+        FileType::RegularFile => SFlag::S_IFREG,
+    }
 }
 
 /// Returns the sync that these open flags imply for each write.

@@ -78,9 +78,7 @@ pub(crate) fn read_probe(datagram: &[u8]) -> Option<u64> {
 /// Encodes a sample.
 pub(crate) fn sample(number: u32) -> [u8; SAMPLE_BYTES] {
     let mut bytes = [0; SAMPLE_BYTES];
-    for word in bytes.chunks_exact_mut(8) {
-        word.copy_from_slice(&sample_nonce(number).to_be_bytes());
-    }
+    bytes.as_chunks_mut().0.fill(sample_nonce(number).to_be_bytes());
     bytes
 }
 
@@ -98,8 +96,7 @@ pub(crate) fn read_sample(datagram: &[u8]) -> Option<(u32, bool)> {
     if datagram.len() != SAMPLE_BYTES {
         return None;
     }
-    let mut words =
-        datagram.chunks_exact(8).map(|word| word.iter().fold(0, |sum, &byte| sum << 8 | u64::from(byte)));
+    let mut words = datagram.as_chunks().0.iter().copied().map(u64::from_be_bytes);
     let (a, b, c) = (words.next()?, words.next()?, words.next()?);
     let nonce = a & b | b & c | a & c;
     is_sample(nonce)

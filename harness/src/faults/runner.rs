@@ -413,7 +413,7 @@ impl FaultRunner {
     /// Moves the partition to each new primary until the future is dropped.
     async fn roll(&self, step: &Step, kind: &str, first: &Partition) {
         let mut cut_off = first.smaller_side();
-        for turn in 1.. {
+        for turn in 1..u64::MAX {
             let before = selection::claims(&self.cluster).await;
             let new = selection::new_primary(&self.cluster, &before).await;
             tokio::time::sleep(ROLL_AFTER).await;

@@ -76,7 +76,7 @@ pub enum FrameError {
 /// Encodes a value with postcard.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     // Encoding fails only for sequences of unknown length, which the servers do not use.
-    postcard::to_stdvec(value).unwrap_or_default()
+    postcard::to_vec(value).unwrap_or_default()
 }
 
 /// Decodes a value that fills `bytes` exactly.

@@ -142,7 +142,7 @@ fn meet<M: Model, B: Bits>(
         .map(|root| Sweep::from(problem, Frontier { cursor: cursor.clone(), all: vec![root] }))
         .collect();
     let most = *spent + STEPS;
-    for at in cursor.layer..window.end {
+    for event in problem.events.iter().take(window.end).skip(cursor.layer) {
         let mut failed = limits.stopped();
         sweeps.retain_mut(|sweep| {
             if failed {
@@ -158,7 +158,7 @@ fn meet<M: Model, B: Bits>(
         if failed {
             return None;
         }
-        if !problem.events[at].returns {
+        if !event.returns {
             continue;
         }
         merge(&mut sweeps);

@@ -143,7 +143,7 @@ impl Register {
                 let mut node = rank[counted] + 1;
                 while node < tree.len() {
                     tree[node] += 1;
-                    node += node & node.wrapping_neg();
+                    node += node.isolate_lowest_one();
                 }
             }
             let begun = self.reads[at].call;

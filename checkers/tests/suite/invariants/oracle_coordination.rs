@@ -200,7 +200,7 @@ fn watches() {
                         let at = rng.below(list.len() as u64) as usize;
                         let event = list.remove(at);
                         list.push(event.clone());
-                        list.extend(Some(event).filter(|_| rng.percent(30)));
+                        list.extend(rng.percent(30).then_some(event));
                     }
                     (EventType::Ok, Value::from(list))
                 }

@@ -38,9 +38,9 @@ pub static CODE: LazyLock<Code> = LazyLock::new(|| {
     let (start, end) = (&raw const stormglass_clock_code, &raw const stormglass_clock_code_end);
     // SAFETY: the two symbols enclose read-only data of this program.
     let bytes = unsafe { std::slice::from_raw_parts(start, end.addr() - start.addr()) };
-    let mut table = bytes[SIGNATURE.len().next_multiple_of(8)..].chunks_exact(4);
+    let mut table = bytes[SIGNATURE.len().next_multiple_of(8)..].as_chunks().0.iter();
     let mut next = || {
-        let location = table.next().and_then(|word| word.try_into().ok()).map(u32::from_le_bytes);
+        let location = table.next().copied().map(u32::from_le_bytes);
         location.unwrap_or_default() as usize
     };
     Code {

@@ -80,7 +80,7 @@ pub fn read_words(pid: i32, address: u64, length: usize) -> Vec<u64> {
         .map(|page| RemoteIoVec { base: page.start as usize, len: (page.end - page.start) as usize })
         .collect();
     let read = process_vm_readv(Pid::from_raw(pid), &mut [IoSliceMut::new(&mut bytes)], &from).unwrap_or(0);
-    bytes[..read].chunks_exact(8).filter_map(|word| Some(u64::from_ne_bytes(word.try_into().ok()?))).collect()
+    bytes[..read].as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect()
 }
 
 pub fn read_word(pid: i32, address: u64) -> Result<u64, Errno> {

@@ -312,8 +312,8 @@ impl Link {
         let index = u32_at(message, HEADER_BYTES + 4)?;
         let statistics = attribute(message.get(HEADER_BYTES + LINK_BODY_BYTES..)?, libc::IFLA_STATS64);
         let ignored_frames = statistics
-            .and_then(|numbers| numbers.chunks_exact(8).nth(OTHERHOST_DROPPED))
-            .and_then(|number| Some(u64::from_ne_bytes(number.try_into().ok()?)));
+            .and_then(|numbers| numbers.as_chunks().0.get(OTHERHOST_DROPPED))
+            .map(|number| u64::from_ne_bytes(*number));
         Some(Self { index, ignored_frames })
     }
 }

@@ -184,7 +184,7 @@ fn seal(ip: &mut [u8], tcp: &mut [u8]) {
 
 /// Returns the Internet checksum (RFC 1071). It ignores an odd byte at the end.
 fn checksum(bytes: &[u8]) -> [u8; 2] {
-    let words = bytes.chunks_exact(2).map(|pair| u32::from(u16::from_be_bytes([pair[0], pair[1]])));
+    let words = bytes.as_chunks().0.iter().map(|pair| u32::from(u16::from_be_bytes(*pair)));
     let mut sum: u32 = words.sum();
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);

@@ -126,7 +126,7 @@ pub(super) fn choose(args: &CheckArgs, stored: &Json, is_exported: bool) -> Resu
         (_, _, Some(checker), _) => (format!("checker `{checker}`"), choice.of_checker(checker)?),
         (.., Some(workload)) => {
             let workload = workloads::by_name(workload).map_or(workload, |entry| entry.name);
-            let own_plan = Some(plan).filter(|_| of_run == Some(workload));
+            let own_plan = (of_run == Some(workload)).then_some(plan);
             let is_recorded = own_plan.is_some() || is_exported;
             (format!("workload `{workload}`"), choice.of_workload(workload, own_plan, is_recorded)?)
         }

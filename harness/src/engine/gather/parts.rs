@@ -1,5 +1,7 @@
 //! Derives from a plan which parts a run checks after each fault, and records a part that has failed.
 
+use std::time::Duration;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -30,7 +32,7 @@ pub(in crate::engine) fn of(plan: &Plan, patience: &Arc<Patience>, recorder: &Ar
         has_own_code: plan.has_own_code(),
         baseline: Baseline::of(&plan.schedule.steps, plan.time_limit),
         limit: plan.quiet_limit(),
-        job_time: Some(job_time).filter(|_| delivery == Some(Delivery::Jobs)).unwrap_or_default(),
+        job_time: if delivery == Some(Delivery::Jobs) { job_time } else { Duration::ZERO },
         stoppable: stoppable(plan),
         longer_wait: longer_wait(Awaited::Delivery, patience, recorder),
     })

@@ -93,7 +93,7 @@ impl<'a> ReaderLoad<'a> {
     }
 
     async fn write(&self, mut heartbeat: Heartbeat) {
-        for number in 1.. {
+        for number in 1..u64::MAX {
             let is_written = heartbeat.write(number).await;
             self.written.borrow_mut().push(is_written.then(|| self.recorder.now()));
             sleep(self.pace).await;

@@ -163,7 +163,7 @@ impl Lane {
             is_sent = true;
             let outcome = request_number::scope(number, client.invoke_with_cause(op)).await;
             self.last_node = client.last_node().cloned();
-            self.client = Some(client).filter(|_| !matches!(outcome, Outcome::Info(_)));
+            self.client = (!matches!(outcome, Outcome::Info(_))).then_some(client);
             Ok::<_, String>(outcome)
         };
         let outcome = timeout(limit, attempt).await;

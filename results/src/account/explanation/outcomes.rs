@@ -335,7 +335,7 @@ fn unknown(record: &Record<'_>) -> Explanation {
             LogStep { nodes: vec![node.clone()], part: format!(" before {}", moment(time)), then: None };
         let explanation = Explanation {
             fault_sentence: faults.sentence(record, Some(time)),
-            node: Some(node).filter(|_| !crash.is_of_client()),
+            node: (!crash.is_of_client()).then_some(node),
             time: Some(time),
             faults: faults.listed(record),
             log_tail: tail(&crash.log_tail.lines().collect::<Vec<_>>()),

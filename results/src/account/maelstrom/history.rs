@@ -34,7 +34,7 @@ pub fn history_edn(results: &RunResults, history: &History) -> String {
             let call = history.partner(at).map_or(at, |partner| partner.min(at));
             let request = history.event(call).value;
             let shaped = match (workload, event.event_type == EventType::Ok) {
-                ("kafka", is_ok) => log_step(f, &request.to_value(), Some(&value).filter(|_| is_ok)),
+                ("kafka", is_ok) => log_step(f, &request.to_value(), is_ok.then_some(&value)),
                 ("echo", true) => {
                     Some(edn::record(&[("echo", edn::value(&value)), ("type", "\"echo_ok\"".into())]))
                 }

@@ -72,7 +72,7 @@ pub(super) fn of(record: &ServiceRecord<'_>, sent: &[Request<'_>], which: Freeze
         let Wait { from, to, thawed, witness, is_of_shard } = *wait;
         // The other shards would have answered their requests, and have answered most of the steady client's.
         let interval = interval.saturating_mul(if is_of_shard { shards } else { 1 });
-        let samples = Some(samples).filter(|_| !is_of_shard || thawed.is_none());
+        let samples = (!is_of_shard || thawed.is_none()).then_some(samples);
         let answered = |due: u64| {
             let latency = samples.and_then(|it| it.latency_at(due, from..to, sent[witness].latency()));
             // Behind a balancer, the next sample may reach another server, and not the frozen one.
@@ -201,7 +201,7 @@ fn waits(
             is_timed && !is_blocking && to <= answered.saturating_add(tolerance)
         });
         let is_paced = record.plan.rate.is_some_and(|rate| rate > 0.0);
-        let thawed = Some(answered).filter(|_| is_paced && held.len().min(clients) >= witnesses);
+        let thawed = (is_paced && held.len().min(clients) >= witnesses).then_some(answered);
         let candidates = if thawed.is_some() { &held } else { &waiting };
         let witness = candidates.iter().copied().max_by_key(|it| sent[*it].latency()).unwrap_or(index);
         let is_of_shard =

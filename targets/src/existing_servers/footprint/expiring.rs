@@ -43,7 +43,7 @@ impl Sample {
         let questions = keys.iter().filter_map(Reply::as_text).flat_map(about).collect();
         let answers = in_database(redis, address, self.database, questions).await?;
         for (time_to_live, bytes) in
-            answers.chunks_exact(2).filter_map(|it| it[0].as_int().zip(it[1].as_int()))
+            answers.as_chunks().0.iter().filter_map(|[first, second]| first.as_int().zip(second.as_int()))
         {
             let sizes = if time_to_live >= 0 { &mut self.expiring } else { &mut self.lasting };
             sizes.count += 1;

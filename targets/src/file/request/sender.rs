@@ -407,7 +407,7 @@ impl Sender {
         };
         let (response, head) = web.exchange(ask).await?;
         self.has_lost_server = false;
-        self.web = Some(web).filter(|_| head.is_reusable);
+        self.web = head.is_reusable.then_some(web);
         let request = format!("{} {}", ask.method, ask.path.split('?').next().unwrap_or_default());
         Ok((Reply { request, headers: head.headers, ..Reply::new(response.status, response.body) }, head.end))
     }

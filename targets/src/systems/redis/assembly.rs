@@ -56,8 +56,8 @@ async fn view(connection: &mut RespConnection) -> Result<SentinelView, ClientErr
     let reply = connection.call(&["SENTINEL", "MASTER", PRIMARY]).await?;
     let Reply::List(fields) = &reply else { return Err(unexpected(&reply)) };
     let field = |name: &str| {
-        let mut pairs = fields.chunks_exact(2);
-        pairs.find_map(|pair| match pair {
+        let (pairs, _) = fields.as_chunks();
+        pairs.iter().find_map(|pair| match pair {
             [Reply::Text(field), Reply::Text(value)] if field == name => Some(value.as_str()),
             _ => None,
         })

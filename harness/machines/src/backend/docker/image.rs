@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use bollard::models::CreateImageInfo;
-use bollard::query_parameters::CreateImageOptionsBuilder;
+use bollard::query_parameters::{CreateImageOptionsBuilder, InspectImageOptions};
 use bollard::{Docker, body_full};
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -18,7 +18,7 @@ pub(in crate::backend) const LABEL: &str = "stormglass.image";
 pub(in crate::backend) const REPOSITORY: &str = "stormglass";
 
 async fn exists(docker: &Docker, name: &str) -> Result<bool, DockerError> {
-    match docker.inspect_image(name).await {
+    match docker.inspect_image(name, None::<InspectImageOptions>).await {
         Ok(_) => Ok(true),
         Err(error) if is_gone(&error) => Ok(false),
         Err(error) => Err(engine_error(format!("inspect the image {name}"))(error)),

@@ -165,7 +165,7 @@ pub(super) async fn start_again(containers: &BTreeSet<String>) -> Result<(), Doc
         // The engine goes on with a stop that the controller has asked for, and it would undo an earlier start.
         let _ =
             docker.stop_container(id, Some(StopContainerOptionsBuilder::new().t(STOP_LIMIT).build())).await;
-        docker.start_container(id, None::<StartContainerOptions>).await
+        docker.start_container(id, None::<StartContainerOptions>).await.map(drop)
     })
     .await
 }
@@ -177,7 +177,7 @@ pub(super) async fn start_crashed(containers: &BTreeSet<String>) -> Result<(), D
         if state.running == Some(true) || state.exit_code != Some(KILLED) {
             return Ok(());
         }
-        docker.start_container(id, None::<StartContainerOptions>).await
+        docker.start_container(id, None::<StartContainerOptions>).await.map(drop)
     })
     .await
 }

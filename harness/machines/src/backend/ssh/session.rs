@@ -79,12 +79,10 @@ impl Session {
             Err(_) => return Err(unreachable(format!("no answer within {} s", CONNECT_LIMIT.as_secs()))),
         };
         let stream = tokio::io::join(pipe.reader, pipe.writer);
-        let config = client::Config {
-            keepalive_interval: Some(KEEP_ALIVE_EVERY),
-            keepalive_max: MAX_MISSED_KEEP_ALIVES,
-            preferred: known.preferred(&settings.known_as),
-            ..client::Config::default()
-        };
+        let mut config = client::Config::default();
+        config.keepalive_interval = Some(KEEP_ALIVE_EVERY);
+        config.keepalive_max = MAX_MISSED_KEEP_ALIVES;
+        config.preferred = known.preferred(&settings.known_as);
         let key_check = HostKeyCheck { host: settings.known_as.clone(), known };
         let login = async {
             let mut handle = client::connect_stream(Arc::new(config), stream, key_check).await?;

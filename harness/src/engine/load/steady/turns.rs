@@ -98,7 +98,7 @@ impl Turns {
             return if_free(number).filter(|_| lane.failures < FIRST_TRIES);
         }
         if let Some(thread) = if_free(number) {
-            return Some(thread).filter(|_| now >= lane.asked_at + lane.patience());
+            return (now >= lane.asked_at + lane.patience()).then_some(thread);
         }
         let silent_at = lane.served_at + lane.patience().max(MIN_SPREAD);
         let due = match lane.open {

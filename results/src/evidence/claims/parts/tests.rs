@@ -103,7 +103,7 @@ fn steady_errors_and_rate_limits_pass() {
     for share in [1, 5, 30, 70] {
         assert_passes(|it| DOWN.filter(|_| it.luck < share));
     }
-    assert_passes(|it| Some("429 Too Many Requests").filter(|_| it.is_after_fault && it.luck < 60));
+    assert_passes(|it| (it.is_after_fault && it.luck < 60).then_some("429 Too Many Requests"));
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_standby_may_take_the_place_of_the_primary_but_someone_must() {
 
 #[test]
 fn a_refusal_is_an_answer_and_an_unmarked_one_accuses_nobody() {
-    let orders = |error| move |it: &Turn| Some(error).filter(|_| it.is_after_fault && it.f == "order");
+    let orders = |error| move |it: &Turn| (it.is_after_fault && it.f == "order").then_some(error);
     assert_passes(orders("Request failed with status code 409"));
     assert_stands(Standing::Unmarked, "`order`", orders("sold out"));
     assert_stands(Standing::Broken, "`order`", orders("connection reset by peer"));

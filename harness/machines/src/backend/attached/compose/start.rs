@@ -9,7 +9,7 @@ use std::time::Duration;
 use bollard::Docker;
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum, HostConfig, VolumeCreateRequest};
 use bollard::query_parameters::{
-    ListContainersOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder,
+    InspectImageOptions, ListContainersOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder,
     UploadToContainerOptionsBuilder,
 };
 use futures_util::StreamExt;
@@ -134,7 +134,8 @@ impl Project {
         let mut disk_users = Vec::new();
         for service in self.services.iter().filter(|it| options.needs.disks && it.takes_disk) {
             if options.services.contains(&service.name) {
-                let found = docker.inspect_image(&self.image_of(&service.name)).await;
+                let found =
+                    docker.inspect_image(&self.image_of(&service.name), None::<InspectImageOptions>).await;
                 let config = found.map_err(engine_error("inspect an image"))?.config.unwrap_or_default();
                 let image_volumes = config.volumes.unwrap_or_default();
                 disk_users.push(DiskUser {

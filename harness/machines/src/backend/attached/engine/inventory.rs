@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use bollard::container::LogOutput;
 use bollard::exec::{CreateExecOptions, StartExecResults};
 use bollard::models::MountPoint;
+use bollard::query_parameters::InspectImageOptions;
 use futures_util::StreamExt;
 use model::deployment::{Container, ContainerOrigin, Deployment, Volume};
 
@@ -30,7 +31,12 @@ impl Engine {
 
     /// Prefers the digest, with which another machine can pull the same image.
     async fn digest(&self, id: String) -> String {
-        let pulled = self.docker.inspect_image(&id).await.ok().and_then(|image| image.repo_digests);
+        let pulled = self
+            .docker
+            .inspect_image(&id, None::<InspectImageOptions>)
+            .await
+            .ok()
+            .and_then(|image| image.repo_digests);
         let digest = pulled.iter().flatten().find_map(|name| Some(name.split_once('@')?.1.to_owned()));
         digest.unwrap_or(id)
     }

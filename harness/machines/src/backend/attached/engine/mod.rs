@@ -179,6 +179,7 @@ impl Platform for Engine {
                 self.docker
                     .stop_container(&member.id, Some(StopContainerOptionsBuilder::new().t(seconds).build()))
                     .await
+                    .map(drop)
             }
         };
         match stopped {
