@@ -32,7 +32,7 @@ class Compiler:
         directories = {Path(file).parent for artifact in artifacts for file in artifact["filenames"]}
         self.tree = tree
         self.arguments = [f"--extern={name}={file}" for name, file in files.items()]
-        self.arguments += [f"-Ldependency={directory}" for directory in directories if directory.name == "deps"]
+        self.arguments += [f"-Ldependency={directory}" for directory in directories if directory.name == "out"]
 
     def errors(self, probes: list[str]) -> dict[str, str]:
         """Returns probes that do not compile, each with its error. One such probe can hide others."""

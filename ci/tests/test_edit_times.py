@@ -29,7 +29,7 @@ class Measuring(unittest.TestCase):
     def test_each_measured_build_has_its_edit_and_the_file_is_restored(self):
         has_edit = []
         for number, _ in enumerate(edit_times.measure(self.root, [UNIT_TESTS, UNIT_TESTS])):
-            [binary] = [it for it in self.root.glob("target/debug/deps/small-*") if not it.suffix]
+            [binary] = [it for it in self.root.glob("target/debug/build/small/*/out/small-*") if not it.suffix]
             has_edit.append(f"EDIT_{number}".encode() in binary.read_bytes())
         self.assertEqual(has_edit, [True, True])
         self.assertEqual(self.file.read_text(), SOURCE)
