@@ -18,7 +18,8 @@ use crate::trial::target;
 const PROGRAM: &str = r#"
 import json, os, sys
 homes, held, stuck = {}, [], set()
-for request in map(json.loads, sys.stdin):
+# Like the `readline` of Node.js, `splitlines` also ends a line at U+2028.
+for request in (json.loads(part) for line in sys.stdin for part in line.splitlines()):
     client, f, value = request.get("client", 0), request["f"], request["value"]
     key = value[0] if f == "read" else None
     if f == "hello":
@@ -95,6 +96,14 @@ async fn an_abandoned_client_counts_until_its_goodbye_and_its_late_answer_is_dro
     assert_ne!(pid(&mut clients.open("n3").await, "k", "n3").await, shared);
     assert_eq!(pid(&mut second, "wake", "n2").await, shared);
     assert_eq!(pid(&mut clients.open("n4").await, "k", "n4").await, shared);
+}
+
+#[tokio::test]
+async fn a_separator_of_lines_in_a_text_does_not_end_its_request() {
+    for offer in ["null", r#"{"concurrency":2}"#] {
+        let clients = Clients::new(offer);
+        pid(&mut clients.open("n\u{2028}1").await, "k\u{2029}", "n\u{2028}1").await;
+    }
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use checkers::Value;
 use model::crash_cause::CrashCause;
 use serde::{Deserialize, Serialize};
-use serving::internal::child::{ErrorLog, ProcessGroup, Streams, read_line};
+use serving::internal::child::{ErrorLog, ProcessGroup, Streams, escape_separators, read_line};
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::sync::mpsc;
@@ -270,7 +270,7 @@ impl ClientProcess {
 fn encode<V: Serialize>(request: &Request<'_, V>) -> Result<Vec<u8>, String> {
     let mut line = serde_json::to_vec(request).map_err(|error| error.to_string())?;
     line.push(b'\n');
-    Ok(line)
+    Ok(escape_separators(&line))
 }
 
 /// Forwards answers until the first error. It also runs between operations, because the history needs

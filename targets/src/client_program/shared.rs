@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde::Serialize;
+use serving::internal::child::escape_separators;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -91,7 +92,8 @@ impl State {
         }
         self.last_id += 1;
         let line = serde_json::to_vec(&Request { id: self.last_id, client, f, value, process });
-        self.unsent.append(&mut line.map_err(|error| error.to_string())?);
+        let line = line.map_err(|error| error.to_string())?;
+        self.unsent.extend(escape_separators(&line));
         self.unsent.push(b'\n');
         Ok(self.last_id)
     }

@@ -33,6 +33,7 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
+use serving::internal::child::escape_separators;
 use tokio::sync::mpsc;
 
 use outcome::FaultsOfTest;
@@ -215,7 +216,8 @@ impl TestLink {
 
     /// The reader notices if the tests have gone.
     fn send(&self, message: &Json) {
-        let _ = lock(&self.output).write_all(format!("{message}\n").as_bytes());
+        let line = format!("{message}\n");
+        let _ = lock(&self.output).write_all(&escape_separators(line.as_bytes()));
     }
 }
 

@@ -10,7 +10,7 @@ use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
 use results::run_results::RunResults;
 use serde_json::Value as Json;
-use serving::internal::child::{CHUNK_BYTES, Child};
+use serving::internal::child::{CHUNK_BYTES, Child, escape_separators};
 use workloads::file::Program;
 
 use super::answer::Answer;
@@ -79,6 +79,7 @@ impl CheckerProgram {
                 jsonl::write_event(&mut process.input, index, &event.to_event())
                     .map_err(|error| format!("cannot receive event {index}: {error}"))?;
             }
+            process.input = escape_separators(&process.input);
             if process.input.is_empty() {
                 process.close_input();
             }

@@ -29,7 +29,8 @@ for (const runner of [JEST, VITEST]) {
         const linger = () => new Promise((resolve) => setTimeout(resolve, 500));
         log("<${kind} "); afterAll(() => log("${kind}> ")); ${source}`;
       for (const n of [1, 2]) {
-        const fault = `test("fault ${n}", () => storm.fault("kill", async () => { await linger(); equal(await app(), ""); }));`;
+        // The name has a character at which `readline` ends a line.
+        const fault = `test("fault\\u2028${n}", () => storm.fault("kill", async () => { await linger(); equal(await app(), ""); }));`;
         project.tests(logged("fault", `const storm = useStormglass(); ${fault}`), `fault-${n}`);
         project.tests(logged("plain", `test("plain ${n}", async () => { await linger(); equal(await app(), "+PONG"); });`), `plain-${n}`);
       }

@@ -11,6 +11,7 @@ use std::sync::mpsc::{Receiver, channel};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
+use serving::internal::child::escape_separators;
 use workloads::client::MISTAKE;
 
 use super::{command, execute, have, project};
@@ -79,7 +80,8 @@ impl Helper {
         let mut request = json!({"id": self.next_id, "client": client, "f": f, "value": value});
         request.as_object_mut().unwrap().extend(self.fields.as_object().unwrap().clone());
         self.next_id += 1;
-        self.child.stdin.as_mut().unwrap().write_all(format!("{request}\n").as_bytes()).unwrap();
+        let line = format!("{request}\n");
+        self.child.stdin.as_mut().unwrap().write_all(&escape_separators(line.as_bytes())).unwrap();
         request
     }
 

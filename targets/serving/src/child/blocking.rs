@@ -14,6 +14,7 @@ use nix::poll::{PollFd, PollFlags, poll};
 
 use super::error_log::ErrorLog;
 use super::group::ProcessGroup;
+use super::separators::escape_separators;
 
 /// The default capacity of a pipe.
 pub const CHUNK_BYTES: usize = 64 << 10;
@@ -113,7 +114,7 @@ impl Child {
     /// Sends `request`, and returns the next line of the output with its newline.
     pub fn ask(&mut self, request: &[u8], limit: Duration) -> Result<Vec<u8>, ChildError> {
         let began = Instant::now();
-        self.input.extend_from_slice(request);
+        self.input.extend(escape_separators(request));
         let mut searched = 0;
         let mut status = None;
         let mut closed_at = None;

@@ -7,10 +7,12 @@
 //! | `streams` | a child that the tasks of a runtime serve |
 //! | `group` | the lifetime of both, and of their descendants |
 //! | `error_log` | their standard error |
+//! | `separators` | the characters that their requests must not contain |
 
 mod blocking;
 mod error_log;
 mod group;
+mod separators;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -18,4 +20,5 @@ mod tests;
 pub use blocking::{CHUNK_BYTES, Child, ChildError, Errors};
 pub use error_log::ErrorLog;
 pub use group::{ProcessGroup, command_in, executable, signal_at_parent_death};
+pub use separators::escape_separators;
 pub use streams::{Streams, read_line};

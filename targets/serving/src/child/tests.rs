@@ -29,6 +29,15 @@ fn a_line_larger_than_the_pipes_makes_a_round_trip() {
 }
 
 #[test]
+fn a_request_has_no_character_that_a_reader_takes_for_its_end() {
+    let text = "a\u{2028}\\\u{2029}–é";
+    let request = format!("{}\n", serde_json::json!(text));
+    let received = shell("exec cat").ask(request.as_bytes(), LONG).unwrap();
+    assert_eq!(str::from_utf8(&received).unwrap(), concat!(r#""a\u2028\\\u2029–é""#, "\n"));
+    assert_eq!(serde_json::from_slice::<String>(&received).unwrap(), text);
+}
+
+#[test]
 fn the_last_answer_precedes_the_status() {
     let mut child = shell("echo last; echo why >&2; exit 3");
     assert_eq!(child.ask(b"", LONG).unwrap(), b"last\n");

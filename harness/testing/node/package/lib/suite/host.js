@@ -6,7 +6,7 @@ const { once } = require("node:events");
 const { createServer } = require("node:net");
 const { createInterface } = require("node:readline");
 const { Turns } = require("./turns.js");
-const { SUITE, WORKER } = require("./worker.js");
+const { SUITE, WORKER, lineOf } = require("./worker.js");
 
 /** @typedef {import("node:net").Socket} Socket */
 /** @typedef {{socket: Socket, claim?: Promise<void>}} TestFile Its turn ends when its socket closes. */
@@ -51,7 +51,7 @@ class Host {
     lines.once("line", async (line) => {
       if (!line.startsWith(this.#secret)) return void socket.destroy();
       const answer = await this.#answer(socket, line.slice(this.#secret.length)).catch((error) => ({ error: String(error) }));
-      socket.write(`${JSON.stringify(answer)}\n`);
+      socket.write(lineOf(answer));
     });
   }
 

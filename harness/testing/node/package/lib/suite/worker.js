@@ -26,13 +26,21 @@ const suite = JSON.parse(process.env[SUITE] ?? "null");
  */
 function send(request) {
   const socket = connect(`\0${suite.name}`);
-  socket.write(`${suite.secret}${JSON.stringify(request)}\n`);
+  socket.write(suite.secret + lineOf(request));
   return new Promise((resolve) => {
     const fail = () => resolve({ socket, answer: { error: "the deployment of the global set-up has stopped" } });
     socket.on("error", fail).on("close", fail);
     const lines = createInterface({ input: socket }).on("error", fail);
     lines.once("line", (line) => resolve({ socket, answer: JSON.parse(line) }));
   });
+}
+
+/**
+ * Returns a line of JSON without Unicode's separators of lines and paragraphs, at which `readline` would end it.
+ * @param {unknown} message
+ */
+function lineOf(message) {
+  return `${JSON.stringify(message).replaceAll("\u2028", "\\u2028").replaceAll("\u2029", "\\u2029")}\n`;
 }
 
 /** Takes the place of a `Link`. Its `start` waits until no other file is running. */
@@ -87,4 +95,4 @@ function startSync() {
   execFileSync(process.execPath, ["-e", script, __filename, WORKER], { env: process.env });
 }
 
-module.exports = { SUITE, SuiteLink, WORKER, join, seemsToInject, startSync };
+module.exports = { SUITE, SuiteLink, WORKER, join, lineOf, seemsToInject, startSync };
