@@ -80,7 +80,8 @@ class RedisStore(Store):
                 password=ADMIN_PASSWORD if self.case.has_login else None,
                 ssl=self.case.servers_use_tls,
                 ssl_ca_certs=str(certificates.trusted(self.case, self.lab.folder)),
-                socket_timeout=10,
+                # On a busy machine, the TLS handshakes of the clients can occupy a server for more than 10 s.
+                socket_timeout=60,
                 decode_responses=True,
             )
             # The library's versions parse administrative replies differently.
