@@ -23,24 +23,40 @@ const HOLDING_POLL_MS: u8 = 2;
 const IDLE_POLL_MS: u8 = 200;
 /// Queue numbers are tried from here.
 const FIRST_QUEUE: u16 = 27_077;
-/// Callers get through again if an announced kill has not come within this time.
+/// Callers may send more packets than a thread can decide on.
+const MAX_DRAINED_PACKETS: usize = 10_000;
+/// Calls are watched as usual again if an announced kill has not come within this time.
 const KILL_LIMIT: Duration = Duration::from_secs(10);
 
 type Callers = BTreeMap<IpAddr, Ends>;
 
 /// A packet filter and a thread that show the calls from some addresses to a watch.
 pub struct HostCalls {
-    filter: HostFilter,
     carrier: Arc<Mutex<Carrier>>,
 }
 
 /// What the thread shares with its owner.
 struct Carrier {
+    filter: HostFilter,
     queue: Queue,
     flows: Flows<u32>,
     callers: Callers,
-    /// The packets of callers are dropped until then.
-    closed_until: Option<Instant>,
+    kill: Option<AnnouncedKill>,
+}
+
+/// What happens to packets until the container is killed.
+#[derive(Clone, Copy)]
+struct AnnouncedKill {
+    due_by: Instant,
+    packets: Packets,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Packets {
+    /// They do not enter the queue.
+    Bypass,
+    /// Those of callers are dropped.
+    DropRequests,
 }
 
 impl HostCalls {
@@ -54,8 +70,8 @@ impl HostCalls {
         let socket = queue.as_fd().try_clone_to_owned().map_err(cannot_start)?;
         let filter = HostFilter::install(table, None)?;
         let carrier =
-            Carrier { queue, flows: Flows::new(watch), callers: Callers::new(), closed_until: None };
-        let host = HostCalls { filter, carrier: Arc::new(Mutex::new(carrier)) };
+            Carrier { filter, queue, flows: Flows::new(watch), callers: Callers::new(), kill: None };
+        let host = HostCalls { carrier: Arc::new(Mutex::new(carrier)) };
         let carrier = Arc::downgrade(&host.carrier);
         let thread = std::thread::Builder::new().name("calls".to_owned());
         thread.spawn(move || serve(&socket, &carrier)).map_err(cannot_start)?;
@@ -67,40 +83,63 @@ impl HostCalls {
     /// # Errors
     /// Fails if the kernel rejects the rules.
     pub fn follow(&mut self, callers: BTreeMap<IpAddr, Ends>) -> Result<(), NetlinkError> {
-        locked(&self.carrier).callers = callers;
-        self.set_rules()
+        let mut carrier = locked(&self.carrier);
+        carrier.callers = callers;
+        carrier.set_rules()
     }
 
     /// Lets the callers see their connections close when the container ends.
     ///
-    /// The queue ends with the container and drops its packets, so the last ones must not enter it.
+    /// The queue ends with the container and drops its packets, so the last ones must not enter it. That includes
+    /// answers and acknowledgements: a caller ignores a close that follows a lost answer, and a close is not sent while
+    /// lost acknowledgements keep the congestion window full.
     ///
     /// # Errors
     /// Fails if the kernel rejects the rules.
     pub fn prepare_end(&mut self, is_kill: bool) -> Result<(), NetlinkError> {
+        let mut carrier = locked(&self.carrier);
         if is_kill {
-            locked(&self.carrier).close_held_answers();
+            carrier.drain();
+            carrier.announce_kill();
         }
-        self.filter.spares_ends = true;
-        self.set_rules()
-    }
-
-    fn set_rules(&mut self) -> Result<(), NetlinkError> {
-        let carrier = locked(&self.carrier);
-        let action = Action::Queue(carrier.queue.number);
-        let both_ways = |&peer: &IpAddr| {
-            [Direction::From, Direction::To].map(|direction| Rule { direction, peer, action })
-        };
-        let rules = Vec::from_iter(carrier.callers.keys().flat_map(both_ways));
-        drop(carrier);
-        self.filter.set(&rules)
+        carrier.filter.spares_ends = true;
+        carrier.set_rules()?;
+        carrier.drain();
+        Ok(())
     }
 }
 
 impl Carrier {
+    fn set_rules(&mut self) -> Result<(), NetlinkError> {
+        if self.packets() == Some(Packets::Bypass) {
+            return self.filter.set(&[]);
+        }
+        let action = Action::Queue(self.queue.number);
+        let both_ways = |&peer: &IpAddr| {
+            [Direction::From, Direction::To].map(|direction| Rule { direction, peer, action })
+        };
+        let rules = Vec::from_iter(self.callers.keys().flat_map(both_ways));
+        self.filter.set(&rules)
+    }
+
+    fn packets(&self) -> Option<Packets> {
+        self.kill.map(|kill| kill.packets)
+    }
+
+    /// Decides on the packets that wait, which the thread may not get to on a busy machine.
+    fn drain(&mut self) {
+        let mut buffer = vec![0; READ_BUFFER_BYTES];
+        for _ in 0..MAX_DRAINED_PACKETS {
+            let waiting = poll(&mut [PollFd::new(self.queue.as_fd(), PollFlags::POLLIN)], 0_u8);
+            if waiting == Ok(0) || self.receive(&mut buffer).is_none() {
+                return;
+            }
+        }
+    }
+
     /// Decides on the packets that have arrived. Returns `None` if the queue is broken.
     fn receive(&mut self, buffer: &mut [u8]) -> Option<()> {
-        let is_closed = self.closed_until.is_some_and(|end| Instant::now() < end);
+        let is_closed = self.packets() == Some(Packets::DropRequests);
         for packet in self.queue.receive(buffer)? {
             let ends = |sender| ends_of(&packet, sender, &self.callers);
             let is_ipv4 = packet.sender().is_some_and(|address| address.is_ipv4());
@@ -123,12 +162,25 @@ impl Carrier {
         }
     }
 
-    /// A caller ignores a close that follows a lost answer, so it gets one in place of the answer. That comes before
-    /// the kill, and its retry must not reach the server meanwhile.
-    fn close_held_answers(&mut self) {
-        if self.flows.close_held_answers() {
-            self.closed_until = Some(Instant::now() + KILL_LIMIT);
-            self.release();
+    /// A caller gets a close in place of an answer that is held. That comes before the kill, and its retry must not
+    /// reach the server meanwhile. Neither must a request that is held, so it keeps the queue as it is.
+    fn announce_kill(&mut self) {
+        let packets = if self.flows.close_held_answers() {
+            Packets::DropRequests
+        } else if self.flows.is_holding() || self.kill.is_some() {
+            return;
+        } else {
+            Packets::Bypass
+        };
+        self.kill = Some(AnnouncedKill { due_by: Instant::now() + KILL_LIMIT, packets });
+        self.release();
+    }
+
+    fn forget_overdue_kill(&mut self) {
+        if self.kill.take_if(|kill| Instant::now() >= kill.due_by).is_some()
+            && let Err(error) = self.set_rules()
+        {
+            tracing::warn!(%error, "cannot watch the calls again after a kill that did not come");
         }
     }
 }
@@ -143,7 +195,9 @@ fn serve(socket: &OwnedFd, carrier: &Weak<Mutex<Carrier>>) {
         let limit = if locked(&carrier).flows.is_holding() { HOLDING_POLL_MS } else { IDLE_POLL_MS };
         // An interrupted poll only causes another iteration.
         let _ = poll(&mut [PollFd::new(socket.as_fd(), PollFlags::POLLIN)], limit);
-        if locked(&carrier).receive(&mut buffer).is_none() {
+        let mut carrier = locked(&carrier);
+        carrier.forget_overdue_kill();
+        if carrier.receive(&mut buffer).is_none() {
             return;
         }
     }
