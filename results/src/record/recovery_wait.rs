@@ -62,6 +62,8 @@ pub enum Sought {
     FirstStart(String),
     /// A new login, which failed with this error.
     Login(String),
+    /// A new login, whose credential no node accepted any more. This is the error.
+    Credential(String),
     /// New connections to an address that took all of them before the run.
     Address(FailingAddress),
     /// An owner for every slot of a Redis Cluster. These slots of witness keys had none.

@@ -20,7 +20,9 @@ pub struct Destination<'a> {
 pub enum LoginError {
     /// The service may allow no further one so soon.
     Refused(String),
-    /// It gave no answer or an error of its own, or no longer knew the user.
+    /// It did not accept the credential, which it has lost or which has expired.
+    Rejected(String),
+    /// It gave no answer or an error of its own.
     Failed(String),
 }
 

@@ -8,7 +8,7 @@ use machines::nodes::Cluster;
 use results::internal::Sought;
 use results::internal::thresholds::clients::LOGIN_STREAK;
 use targets::internal::{Destination, LoginError, OwnRequests};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Claim, Extension, HealedRun, Inquiry, waits};
 use crate::engine::load::{Load, LoadError};
@@ -28,6 +28,8 @@ struct Logins<'a> {
     streak: u32,
     /// The latest error. It no longer counts once enough have worked.
     error: LoginError,
+    /// Whether a login has worked after one was rejected, which one with an expired credential cannot.
+    is_credential_alive: bool,
 }
 
 impl Inquiry for Logins<'_> {
@@ -49,7 +51,10 @@ impl Inquiry for Logins<'_> {
         let HealedRun { plan, cluster, .. } = self.run;
         let to = Destination { cluster: cluster.addresses(), home: self.home, options: &plan.options };
         match self.run.unless_interrupted(timeout_at(self.deadline, self.requests.login_error(to))).await {
-            Some(Ok(None)) => self.missing -= 1,
+            Some(Ok(None)) => {
+                self.missing -= 1;
+                self.is_credential_alive |= matches!(self.error, LoginError::Rejected(_));
+            }
             Some(Ok(Some(error @ LoginError::Refused(_)))) => self.error = error,
             Some(Ok(Some(error))) => {
                 self.error = error;
@@ -79,8 +84,8 @@ pub(in crate::engine) async fn error_before_faults(plan: &Plan, cluster: &Cluste
     // A service can fail a request now and then.
     for home in (0..cluster.serving().len()).flat_map(|home| [home; 2]) {
         let to = Destination { cluster: cluster.addresses(), home, options: &plan.options };
-        match tokio::time::timeout(plan.op_timeout, requests.login_error(to)).await {
-            Ok(Some(LoginError::Failed(failure))) => error = Some(failure),
+        match timeout(plan.op_timeout, requests.login_error(to)).await {
+            Ok(Some(LoginError::Failed(failure) | LoginError::Rejected(failure))) => error = Some(failure),
             Ok(None | Some(LoginError::Refused(_))) | Err(_) => return None,
         }
     }
@@ -105,8 +110,10 @@ impl HealedRun<'_> {
                 missing: 1,
                 streak: if was_flawless { LOGIN_STREAK } else { 1 },
                 error: LoginError::Failed("it got no answer".to_owned()),
+                is_credential_alive: false,
             };
             self.gather(&mut logins, load).await?;
+            let seconds = plan.recovery_limit.as_secs_f64();
             match logins.error {
                 _ if logins.missing == 0 || interrupt.is_raised() => {}
                 LoginError::Refused(error) => {
@@ -114,13 +121,29 @@ impl HealedRun<'_> {
                         format!("{node} refused a new login, so its recovery is not tested: {error}");
                     progress.warn(recorder, &warning);
                 }
-                LoginError::Failed(error) => {
-                    let seconds = plan.recovery_limit.as_secs_f64();
+                LoginError::Rejected(error)
+                    if !logins.is_credential_alive && !self.can_log_in_anywhere(requests).await =>
+                {
+                    waits::record(recorder, Some(seconds), Sought::Credential(format!("at {node}, {error}")));
+                    break;
+                }
+                LoginError::Failed(error) | LoginError::Rejected(error) => {
                     waits::record(recorder, Some(seconds), Sought::Login(format!("at {node}, {error}")));
                     break;
                 }
             }
         }
         Ok(())
+    }
+
+    async fn can_log_in_anywhere(self, requests: &dyn OwnRequests) -> bool {
+        let HealedRun { plan, cluster, .. } = self;
+        for home in 0..cluster.serving().len() {
+            let to = Destination { cluster: cluster.addresses(), home, options: &plan.options };
+            if let Ok(None) = timeout(plan.op_timeout, requests.login_error(to)).await {
+                return true;
+            }
+        }
+        false
     }
 }

@@ -102,9 +102,11 @@ fn live_a_crash_under_the_servers_own_supervisor_is_a_crash() {
 
 #[test]
 fn live_an_old_session_does_not_cover_for_a_broken_login_but_a_new_one_may_be_throttled() {
-    for (flaw, limit, code, text) in
-        [("login", SHORT_LIMIT, 3, "fails: at api-2"), ("none", "", 0, "api-2 refused a new login")]
-    {
+    for (flaw, limit, code, text) in [
+        ("login", SHORT_LIMIT, 3, "fails: at api-2"),
+        ("lost-users", SHORT_LIMIT, 3, "fails: at api-2"),
+        ("none", "", 0, "api-2 refused a new login"),
+    ] {
         let Some(dir) = project("db-1") else { return };
         dir.file("target.toml", &format!("{TARGET}login = {{ post = '/login' }}"));
         let ended = run(
@@ -121,6 +123,15 @@ fn live_a_second_login_that_never_works_proves_nothing() {
     dir.file("target.toml", &format!("{}login = {{ post = '/login' }}", TARGET.replace("count = 2", "")));
     let ended = run(&dir, "target.toml --opt flaw=one-time-code --schedule kill.json -t 4s -r 30 -c 2");
     assert_says(&ended.with_code(0), "a second login fails without any fault");
+}
+
+#[test]
+fn live_a_credential_that_may_have_expired_is_no_accusation() {
+    let Some(dir) = project("db-1") else { return };
+    dir.file("target.toml", &format!("{}login = {{ post = '/login' }}", TARGET.replace("count = 2", "")));
+    let flags = format!("--opt flaw=expiring-code --schedule kill.json -t 4s -r 30 -c 2 {SHORT_LIMIT}");
+    let ended = run(&dir, &format!("target.toml {flags}"));
+    assert_says(&ended.with_code(2), "the credential may have expired");
 }
 
 #[test]

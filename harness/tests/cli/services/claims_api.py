@@ -80,7 +80,11 @@ class Handler(BaseHTTPRequestHandler):
     def answer(self, command, is_change):
         if self.path == "/login" and FLAW == "one-time-code":
             return self.reply(401 if next(logins) else 200, Set_Cookie=SESSION)
+        if self.path == "/login" and FLAW == "expiring-code":
+            return self.reply(401 if next(logins) > 1 else 200, Set_Cookie=SESSION)
         if self.path == "/login" and has_lost_db and NODE == "api-2":
+            if FLAW == "lost-users":
+                return self.reply(401)
             if FLAW == "login":
                 return self.reply(200 if next(logins) % 2 else 401, Set_Cookie=SESSION)
             return self.reply(503, Retry_After=60)

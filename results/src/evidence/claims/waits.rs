@@ -23,6 +23,11 @@ impl RecoveryWait {
             Sought::Login(error) => {
                 (Some(false), format!("the old session works, but a new login fails: {error}"))
             }
+            Sought::Credential(error) => {
+                let doubt = "The service may have lost the user, or the credential may have expired; \
+                             log in with one that stays valid, or see whether this one still works";
+                (None, format!("the old session works, but a new login is rejected: {error}. {doubt}"))
+            }
             Sought::Address(FailingAddress { address, tried, failed, error }) => {
                 let reason = format!(
                     "{failed} of the last {tried} new connections to {address} failed, and none before the run: {error}"
@@ -175,7 +180,7 @@ impl Exhausted {
                  --time-limit"
             }
             Exhausted::Listing => {
-                "that began without a fault, and the load may have made the list too long; lower --rate or \
+                "changes work, and the load may have made the list too long for a gateway; lower --rate or \
                  --time-limit"
             }
         }

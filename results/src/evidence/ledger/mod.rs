@@ -310,6 +310,7 @@ impl Ledger {
             let is_list = !is_change && event.is_list();
             self.exhaustion.note_success(is_change, is_list);
             if is_calm && is_list {
+                self.exhaustion.note_calm_listing();
                 self.growth.note(event.time.saturating_sub(from), self.served_changes);
             }
         }

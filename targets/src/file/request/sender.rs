@@ -164,12 +164,11 @@ impl Sender {
             note_tokens(&session, &kept);
             if meaning != Meaning::Success {
                 let error = session.mask(format!("{} gave {}", reply.request, reply.brief()));
-                let is_failure = reply.status >= SERVER_ERROR || reply.status == UNAUTHORIZED;
                 let is_throttled = reply.headers("retry-after").next().is_some();
-                return Some(if is_failure && !is_throttled {
-                    LoginError::Failed(error)
-                } else {
-                    LoginError::Refused(error)
+                return Some(match reply.status {
+                    UNAUTHORIZED if !is_throttled => LoginError::Rejected(error),
+                    SERVER_ERROR.. if !is_throttled => LoginError::Failed(error),
+                    _ => LoginError::Refused(error),
                 });
             }
         }
