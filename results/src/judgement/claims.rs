@@ -8,7 +8,7 @@ use model::system_state::Group;
 use serde::Serialize;
 
 use super::failure::Failure;
-use super::rules::{crashes, final_reads, room, witness_keys};
+use super::rules::{crashes, final_reads, room, unsettled, witness_keys};
 use crate::evidence::claims::unseen::{self, Unseen};
 use crate::record::addresses::Addresses;
 use crate::record::check_results::{CheckerResult, HARNESS, SERVICE};
@@ -61,6 +61,13 @@ impl Claim {
             is_of_fault: false,
         }
     }
+
+    fn doubted_by(self, doubt: Option<&str>) -> Self {
+        match doubt {
+            Some(doubt) if self.status == Status::Shown => Claim::new(self.claim, Status::NotShown, doubt),
+            _ => self,
+        }
+    }
 }
 
 /// Lists the claims of a run that Stormglass has recorded.
@@ -70,13 +77,14 @@ pub(crate) fn all(
     log: &NemesisLog,
     plan: &StoredPlan,
 ) -> Vec<Claim> {
-    let mut claims = vec![consistent(results, plan)];
+    let bad_end = bad_end(results, history, log, plan);
+    let mut claims = vec![consistent(results, plan).doubted_by(bad_end.as_deref())];
     claims.extend(unread_keys(history, log, plan));
     claims.extend(ShardsEvent::at(log, u64::MAX).map(|event| every_shard(&event, history, log)));
     claims.extend(WitnessKeysEvent::of(log).map(|keys| other_slots(&keys, log, results)));
     claims.extend(older_data(log));
     claims.extend(reader_under_faults(log, results));
-    claims.push(recovered(results));
+    claims.push(recovered(results).doubted_by(bad_end.as_deref()));
     if results.recovery.recovered == Some(true) {
         claims.extend(unseen::all(history, log, plan).iter().take(MAX_UNSEEN).map(of_unseen));
     }
@@ -124,6 +132,13 @@ pub(crate) fn tested_shards(claims: &[Claim]) -> Option<String> {
 fn worst(results: &RunResults, is_meant: impl Fn(&str) -> bool) -> Option<&CheckerResult> {
     let meant = results.checkers.0.iter().rev().filter(|(name, _)| is_meant(name));
     meant.map(|(_, result)| result).max_by_key(|result| result.verdict)
+}
+
+/// Says why the system was in no state for its final reads. It has then shown neither its data nor its recovery.
+fn bad_end(results: &RunResults, history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option<String> {
+    results.checker(super::judge::RUN).filter(|run| run.verdict == Verdict::Unknown)?;
+    let doubt = unsettled::check(log).or_else(|| final_reads::check(history, log, plan))?;
+    Some(doubt.reason)
 }
 
 fn consistent(results: &RunResults, plan: &StoredPlan) -> Claim {
