@@ -12,11 +12,8 @@
 //! | `examine` | asks a host which faults it supports |
 //! | `leftovers`, `clean` | removes what earlier runs left |
 //!
-//! The backend uses `russh`, not `ssh2`. `russh` is asynchronous like the rest of the backend, has calls for
-//! certificates, and needs no system library. `ssh2` blocks, locks a session for each call, and links libssh2,
-//! OpenSSL and zlib, which the static binary would have to bundle. The price is about 60 more crates, some of them
-//! release candidates, and 6 % of the compile time. No type of `russh` is exported, so the choice stays inside this
-//! module.
+//! ARCHITECTURE.md says why the backend uses `russh` and not `ssh2`. Export no type of `russh`, so that the choice
+//! stays inside this module.
 
 mod clean;
 mod credentials;
