@@ -1,5 +1,5 @@
 //! Measures the consistency, availability and latency of each quorum-kv preset, for the table in
-//! docs/about/measurements.md.
+//! ci/measure/README.md.
 //!
 //! Usage: `cargo run --release -p ci --bin presets -- [RUNS [TIME [PRESET…]]]`. Build `stormglass` with
 //! the same profile first. Each preset runs RUNS times for TIME (such as `10s`) in three settings:
