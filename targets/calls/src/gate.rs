@@ -5,6 +5,8 @@ use std::task::Waker;
 
 use serde::{Deserialize, Serialize};
 
+use crate::protocols::errors::ErrorAnswer;
+
 /// What becomes of a call that is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -15,12 +17,14 @@ pub enum Fate {
     Reset,
     /// They are lost, and the connection ends in order, as when a proxy closes it or a process exits.
     Close,
-    /// They are lost, and the caller gets the [`http_answer`] with this status.
+    /// They are lost, and the caller gets an answer of HTTP with this status.
     Status(u16),
+    /// They are lost, and the caller gets an error of its protocol if the call has one.
+    Error,
 }
 
 /// Returns an answer such as a gateway gives. The connection must end after it.
-pub fn http_answer(status: u16) -> Vec<u8> {
+pub(crate) fn http_answer(status: u16) -> Vec<u8> {
     format!("HTTP/1.1 {status} Injected fault\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").into_bytes()
 }
 
@@ -32,6 +36,7 @@ pub struct Gate(Arc<Mutex<State>>);
 struct State {
     fate: Option<Fate>,
     waiting: Vec<Waker>,
+    error: Option<ErrorAnswer>,
 }
 
 impl Gate {
@@ -48,6 +53,24 @@ impl Gate {
     /// Returns the decision, if there is one yet.
     pub fn fate(&self) -> Option<Fate> {
         self.state().fate
+    }
+
+    pub(crate) fn is(&self, other: &Gate) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    pub(crate) fn offer_error(&self, error: Option<ErrorAnswer>) {
+        self.state().error = error;
+    }
+
+    /// Returns what the decision gives the caller before its connection ends.
+    pub fn answer(&self) -> Option<Vec<u8>> {
+        let state = self.state();
+        match state.fate? {
+            Fate::Status(status) => Some(http_answer(status)),
+            Fate::Error => state.error.map(ErrorAnswer::bytes),
+            Fate::Pass | Fate::Reset | Fate::Close => None,
+        }
     }
 
     /// Like [`Gate::fate`], and a later decision wakes the task.

@@ -28,7 +28,7 @@ mod trap;
 mod watch;
 
 pub use counts::{CallCount, Ends};
-pub use gate::{Fate, Gate, http_answer};
+pub use gate::{Fate, Gate};
 pub use nature::Nature;
 pub use point::{CallPoint, PointError, Prelude, Stage};
 pub use protocols::Opening;

@@ -1,7 +1,7 @@
 //! Follows one connection, and says which of its bytes to hold.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::counts::{Ends, MAX_NAMES};
 use crate::gate::{Fate, Gate};
@@ -16,6 +16,8 @@ use crate::watch::{State, Wanted, Watch};
 const BLOCKING: [&str; 4] = ["BL", "BRPOP", "BZ", "XREAD"];
 /// Of the calls under way that a trap wants, the first to be answered is held.
 const MAX_AWAITED: usize = 64;
+/// A call that follows sooner belongs to a pipeline, and does not show that the caller has given up.
+const SHORTEST_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The end that has sent some bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +71,8 @@ pub struct Tap {
     transaction_round: Option<u64>,
     /// A connection has one held call at a time.
     gate: Option<Gate>,
+    /// From then on, a further call opens that gate.
+    yields_at: Option<Instant>,
 }
 
 impl Tap {
@@ -89,6 +93,7 @@ impl Tap {
             latest: None,
             transaction_round: None,
             gate: None,
+            yields_at: None,
         }
     }
 
@@ -119,13 +124,15 @@ impl Tap {
         state.trace.note_use(&self.ends);
         self.awaited.retain(|(wanted, _)| state.is_waiting(wanted.step));
         let held = match side {
-            _ if self.gate.is_none() && state.takes_reset(self.number, &self.ends) => {
+            _ if self.gate.is_none() && state.takes_reset(self.number, &self.ends, side == Side::Caller) => {
                 Some((0, Gate::decided(Fate::Reset)))
             }
             Side::Caller => self.inspect_requests(state, bytes),
             Side::Callee => self.inspect_answers(state, bytes),
         };
         let Some((from, gate)) = held else { return Verdict::Pass };
+        let yields = state.traps.values().any(|armed| armed.trap.yields && armed.gate.is(&gate));
+        self.yields_at = yields.then(|| Instant::now() + SHORTEST_TIMEOUT);
         self.gate = Some(gate.clone());
         self.awaited.clear();
         Verdict::Hold { from, gate }
@@ -133,6 +140,9 @@ impl Tap {
 
     fn inspect_requests(&mut self, state: &mut State, bytes: &[u8]) -> Option<(usize, Gate)> {
         let Requests { calls, exchange } = self.reader.requests(bytes);
+        if calls.iter().any(|call| !call.is_preparation) {
+            self.yield_to_call();
+        }
         let exchange = exchange.map(|call| Made { call, place: None, is_exchange: true });
         let mut held = exchange.and_then(|made| self.offer(state, &made, Origin::Exchange));
         let is_in_older_transaction = self.transaction_round.is_some_and(|round| round < state.trace.round);
@@ -150,6 +160,14 @@ impl Tap {
         held
     }
 
+    fn yield_to_call(&mut self) {
+        let is_due = self.yields_at.take_if(|time| Instant::now() >= *time).is_some();
+        if let Some(gate) = self.gate.take_if(|gate| is_due && gate.fate().is_none()) {
+            gate.decide(Fate::Pass);
+            self.promised = None;
+        }
+    }
+
     fn describe(&self, Made { call, is_exchange, .. }: &Made) -> Caught {
         Caught {
             ends: self.ends.clone(),
@@ -159,6 +177,8 @@ impl Tap {
             is_empty_commit: call.is_empty_commit,
             script_name: call.script_name.clone(),
             is_one_way: call.due == Due::Nothing,
+            has_error_answer: call.error.is_some(),
+            is_http: self.reader.family() == Some(Family::Http),
             is_uncertain: *is_exchange,
             ..Caught::default()
         }
@@ -186,6 +206,7 @@ impl Tap {
 
     fn catch(&self, state: &mut State, step: u64, made: &Made) -> Option<Gate> {
         let gate = state.catch(step, self.describe(made))?;
+        gate.offer_error(made.call.error);
         if let Some(listed) = state.trace.at(made.place) {
             listed.held_for = Some(step);
         }

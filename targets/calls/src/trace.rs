@@ -26,6 +26,10 @@ pub struct Caught {
     pub script_name: Option<String>,
     /// Whether its protocol has no answer for it.
     pub is_one_way: bool,
+    /// Whether it can get [`Fate::Error`](crate::Fate::Error).
+    pub has_error_answer: bool,
+    /// Whether it is a request of HTTP/1.
+    pub is_http: bool,
     /// Whether the callee has only asked for it again, as with `NOSCRIPT`.
     pub was_sent_back: bool,
     /// Whether it belongs to a transaction that is older than the trace.

@@ -24,12 +24,14 @@ pub struct Trap {
     pub needs_http: bool,
     /// Whether it also takes the answer of a blocking command that is older than itself.
     pub takes_waiting: bool,
+    /// Whether a held answer arrives once its caller has given up, and made another call on the same connection.
+    pub yields: bool,
 }
 
 impl Trap {
     /// Returns a trap for the next calls of any protocol.
     pub fn new(point: CallPoint, links: BTreeSet<Ends>) -> Self {
-        Trap { point, links, needs_http: false, takes_waiting: false }
+        Trap { point, links, needs_http: false, takes_waiting: false, yields: false }
     }
 }
 

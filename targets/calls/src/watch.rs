@@ -24,6 +24,8 @@ pub enum Order {
     /// Resets the connections of these links at this share of their messages, until the step is resolved. Repeating
     /// it only asks for the count.
     Reset(u64, BTreeSet<Ends>, f64),
+    /// Resets one of the connections that these links open from now on, after this many of their requests.
+    ResetNew(u64, BTreeSet<Ends>, u64),
     /// Reports the counts, and begins new ones.
     TakeCounts,
     /// Reports the calls since the last such order.
@@ -63,15 +65,25 @@ pub(crate) struct State {
 
 struct Resetting {
     links: BTreeSet<Ends>,
-    share: f64,
+    choice: Choice,
     messages: u64,
     resets: u64,
 }
 
+enum Choice {
+    /// The first message, and then as many as keep this share.
+    Share(f64),
+    /// One request on the connections from this number on, after so many have passed.
+    OnNew { first: u64, passing: u64 },
+}
+
 impl Resetting {
-    /// Picks the first message, and then as many as keep the share.
-    fn picks(&mut self) -> bool {
-        let is_due = self.resets as f64 <= self.messages as f64 * self.share;
+    fn picks(&mut self, connection: u64, is_request: bool) -> bool {
+        let is_due = match self.choice {
+            Choice::Share(share) => self.resets as f64 <= self.messages as f64 * share,
+            Choice::OnNew { first, .. } if connection < first || !is_request => return false,
+            Choice::OnNew { passing, .. } => self.messages == passing,
+        };
         self.messages += 1;
         self.resets += u64::from(is_due);
         is_due
@@ -97,12 +109,10 @@ impl Watch {
                 _ => state.resolve(*step, Fate::Pass),
             },
             Order::Resolve(step, fate) => state.resolve(*step, *fate),
-            Order::Reset(step, links, share) => {
-                let new = || Resetting { links: links.clone(), share: *share, messages: 0, resets: 0 };
-                Report {
-                    resets: state.resetting.entry(*step).or_insert_with(new).resets,
-                    ..Report::default()
-                }
+            Order::Reset(step, links, share) => state.reset(*step, links, Choice::Share(*share)),
+            Order::ResetNew(step, links, passing) => {
+                let choice = Choice::OnNew { first: state.connections, passing: *passing };
+                state.reset(*step, links, choice)
             }
             Order::TakeTrace => {
                 let Trace { calls, omitted, used, .. } = state.trace.take();
@@ -126,6 +136,11 @@ impl State {
         report(self.traps.entry(step).or_insert_with(|| Armed::new(trap.clone(), self.connections)))
     }
 
+    fn reset(&mut self, step: u64, links: &BTreeSet<Ends>, choice: Choice) -> Report {
+        let new = || Resetting { links: links.clone(), choice, messages: 0, resets: 0 };
+        Report { resets: self.resetting.entry(step).or_insert_with(new).resets, ..Report::default() }
+    }
+
     fn resolve(&mut self, step: u64, fate: Fate) -> Report {
         if let Some(Resetting { resets, .. }) = self.resetting.remove(&step) {
             return Report { resets, ..Report::default() };
@@ -136,8 +151,9 @@ impl State {
     }
 
     /// Returns whether a trap needs this connection to be opened again, and counts the reset if so.
-    pub(crate) fn takes_reset(&mut self, connection: u64, ends: &Ends) -> bool {
-        if self.resetting.values_mut().any(|fault| fault.links.contains(ends) && fault.picks()) {
+    pub(crate) fn takes_reset(&mut self, connection: u64, ends: &Ends, is_request: bool) -> bool {
+        let mut faults = self.resetting.values_mut().filter(|fault| fault.links.contains(ends));
+        if faults.any(|fault| fault.picks(connection, is_request)) {
             return true;
         }
         let is_too_old = |armed: &&mut Armed| {

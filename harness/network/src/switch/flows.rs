@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use calls::{Ends, Fate, Gate, Opening, Side, Tap, Verdict, Watch, http_answer};
+use calls::{Ends, Fate, Gate, Opening, Side, Tap, Verdict, Watch};
 
 use super::segment::{End, Segment};
 
@@ -211,14 +211,10 @@ impl<P> Flow<P> {
                 Some(segment) => {
                     let mut onward = segment.reset_for_receiver_at(held.from);
                     let mut back = segment.reset_for_sender();
-                    match (fate, held.side) {
-                        (Fate::Status(status), Side::Caller) => {
-                            back = segment.answered_with(&http_answer(status))
-                        }
-                        (Fate::Status(status), Side::Callee) => {
-                            onward = segment.ending_in(&http_answer(status), held.from)
-                        }
-                        _ => {}
+                    match (held.gate.answer(), held.side) {
+                        (Some(answer), Side::Caller) => back = segment.answered_with(&answer),
+                        (Some(answer), Side::Callee) => onward = segment.ending_in(&answer, held.from),
+                        (None, _) => {}
                     }
                     Release { packet, onward: Some(onward), back: Some(back) }
                 }

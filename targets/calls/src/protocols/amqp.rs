@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::Protocol;
 use super::call::{Call, Due, Meaning, Piece};
+use super::errors::ErrorAnswer;
 use super::frames::{Frame, Frames, Layout, big_endian};
 use super::input::Input;
 
@@ -128,6 +129,10 @@ fn piece(frame: &Frame<'_>) -> Option<Piece> {
 }
 
 impl Protocol for Amqp {
+    fn error_answer(&self, call: &Call) -> Option<ErrorAnswer> {
+        (!call.is_preparation).then_some(ErrorAnswer::Amqp)
+    }
+
     fn requests(&mut self, bytes: &[u8]) -> Option<Vec<Call>> {
         let mut input = Input::new(bytes);
         if !std::mem::replace(&mut self.has_begun, true) {

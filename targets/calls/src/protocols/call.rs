@@ -4,6 +4,7 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::errors::ErrorAnswer;
 use super::reading::names_read;
 
 /// A call, at the moment when its name is known. That is before the callee has all of it.
@@ -23,6 +24,7 @@ pub(crate) struct Call {
     pub(crate) is_empty_commit: bool,
     /// For a call of a script, a name that does not depend on how the script is sent.
     pub(crate) script_name: Option<String>,
+    pub(crate) error: Option<ErrorAnswer>,
 }
 
 impl Call {
@@ -38,6 +40,7 @@ impl Call {
             is_read,
             is_empty_commit: false,
             script_name: None,
+            error: None,
         }
     }
 
@@ -102,6 +105,11 @@ impl Turns {
     pub(super) fn ask(&mut self) -> u64 {
         self.asked += 1;
         self.asked - 1
+    }
+
+    /// Returns whether no earlier call waits for its answer.
+    pub(super) fn is_next(&self, call: &Call) -> bool {
+        call.due == Due::Answer(self.answered)
     }
 
     /// Returns `None` for an answer that nobody waits for.

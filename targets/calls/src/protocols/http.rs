@@ -6,6 +6,7 @@ use std::time::Duration;
 use httparse::{EMPTY_HEADER, Header, Request, Response, Status};
 
 use super::call::{Call, Due, Meaning, Piece, STREAM_PATIENCE, Text, Turns};
+use super::errors::ErrorAnswer;
 use super::input::Input;
 use super::{Family, MAX_UNANSWERED, Protocol, route};
 
@@ -175,6 +176,10 @@ impl Http {
 }
 
 impl Protocol for Http {
+    fn error_answer(&self, call: &Call) -> Option<ErrorAnswer> {
+        self.turns.is_next(call).then_some(ErrorAnswer::Http)
+    }
+
     fn family(&self) -> Family {
         Family::Http
     }

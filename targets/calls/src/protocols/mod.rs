@@ -10,13 +10,16 @@
 //! | `redis`, `postgres`, `mysql`, `mongodb`, `amqp`, `http`, `http2` | one protocol each |
 //! | `sql` | the statements of one connection |
 //! | `statement`, `route` | the name of a statement or a path, without its values |
+//! | `errors` | the error that a server of each protocol can answer |
 //! | `reading` | whether a call only reads |
 //! | `input`, `frames` | lines, fields and messages that arrive in pieces |
 //!
-//! A new protocol needs a file here, a case in `recognize`, its reads in `reading.rs`, and rows in `ci/calls`.
+//! A new protocol needs a file here, a case in `recognize`, its reads in `reading.rs`, its error in `errors.rs`,
+//! and rows in `ci/calls`.
 
 mod amqp;
 pub(crate) mod call;
+pub(crate) mod errors;
 mod frames;
 mod http;
 mod http2;
@@ -31,6 +34,7 @@ mod sql;
 mod statement;
 
 use call::{Call, Due, Piece};
+use errors::ErrorAnswer;
 
 /// The first word in the name of a call that cannot be read.
 pub(crate) const EXCHANGE: &str = "exchange";
@@ -65,6 +69,11 @@ trait Protocol: Send {
 
     fn family(&self) -> Family {
         Family::Later
+    }
+
+    /// Returns an error for one of the latest calls, unless its caller could take that for another call's answer.
+    fn error_answer(&self, _call: &Call) -> Option<ErrorAnswer> {
+        None
     }
 
     /// Returns the most bytes that `during:` takes from an answer.
@@ -107,7 +116,12 @@ impl Reader {
             self.protocol = recognize(bytes, self.opening);
         }
         self.exchanges = self.exchanges.saturating_add(u32::from(begins_exchange));
-        if let Some(calls) = self.protocol.as_mut().and_then(|protocol| protocol.requests(bytes)) {
+        if let Some(protocol) = &mut self.protocol
+            && let Some(mut calls) = protocol.requests(bytes)
+        {
+            for call in &mut calls {
+                call.error = protocol.error_answer(call);
+            }
             let has_exchange = begins_exchange && self.family() == Some(Family::Later);
             return Requests { calls, exchange: has_exchange.then(|| self.exchange(bytes)) };
         }

@@ -2,6 +2,7 @@
 
 use super::Protocol;
 use super::call::{Call, Due, Meaning, Piece, Text};
+use super::errors::ErrorAnswer;
 use super::frames::{Frame, Frames, Layout, little_endian};
 use super::input::Input;
 
@@ -94,6 +95,16 @@ fn call(frame: &Frame<'_>) -> Option<Call> {
 }
 
 impl Protocol for Mongodb {
+    fn error_answer(&self, call: &Call) -> Option<ErrorAnswer> {
+        // A handshake may expect the older form of an answer.
+        match call.due {
+            Due::Answer(request) if !call.is_preparation => {
+                Some(ErrorAnswer::Mongodb { request: request as u32 })
+            }
+            _ => None,
+        }
+    }
+
     fn requests(&mut self, bytes: &[u8]) -> Option<Vec<Call>> {
         let mut calls = Vec::new();
         self.requests.read(&MESSAGES, Input::new(bytes), KEPT_BYTES, |frame| {

@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 
 use super::call::{Call, Due, Meaning, Piece, STREAM_PATIENCE, Turns};
+use super::errors::ErrorAnswer;
 use super::frames::{Frame, Frames, Layout, little_endian};
 use super::input::Input;
 use super::sql::{KEPT_BYTES, Statement, Statements};
@@ -209,6 +210,10 @@ impl Session {
 }
 
 impl Protocol for Mysql {
+    fn error_answer(&self, call: &Call) -> Option<ErrorAnswer> {
+        self.session.turns.is_next(call).then_some(ErrorAnswer::Mysql)
+    }
+
     fn is_in_transaction(&self) -> bool {
         self.session.status & IN_TRANSACTION != 0
     }

@@ -3,6 +3,7 @@
 //! An answer ends with `ReadyForQuery`, so the statements before one `Sync` share their answer.
 
 use super::call::{Call, Due, Meaning, Piece, Turns};
+use super::errors::ErrorAnswer;
 use super::frames::{Frames, Layout, big_endian};
 use super::input::Input;
 use super::sql::{KEPT_BYTES, Statement, Statements};
@@ -122,6 +123,11 @@ impl Session {
 }
 
 impl Protocol for Postgres {
+    fn error_answer(&self, call: &Call) -> Option<ErrorAnswer> {
+        let is_next = call.due == Due::NextBytes || self.session.turns.is_next(call);
+        is_next.then_some(ErrorAnswer::Postgres)
+    }
+
     fn family(&self) -> Family {
         Family::Postgres
     }

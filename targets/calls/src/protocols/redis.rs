@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use sha1::{Digest, Sha1};
 
 use super::call::{Call, Due, Meaning, Piece, Text, Turns};
+use super::errors::ErrorAnswer;
 use super::input::{Input, keep};
 use super::reading::is_among;
 use super::{Family, MAX_UNANSWERED, Protocol};
@@ -198,6 +199,12 @@ impl Redis {
 }
 
 impl Protocol for Redis {
+    fn error_answer(&self, call: &Call) -> Option<ErrorAnswer> {
+        let only_reads = call.is_read || call.is_preparation;
+        let error = if only_reads { ErrorAnswer::RedisRead } else { ErrorAnswer::RedisWrite };
+        self.turns.is_next(call).then_some(error)
+    }
+
     fn family(&self) -> Family {
         Family::Redis
     }

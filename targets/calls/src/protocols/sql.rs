@@ -39,7 +39,7 @@ const PREPARING_QUERIES: [&str; 8] = [
     "pg_advisory_unlock_all()",
     "current_setting(?) as cur, set_config(?) as new",
 ];
-const CATALOG_QUERIES: [&str; 4] = [" from pg_catalog.", " from pg_type", " @@", "select set_config(?)"];
+const CATALOG_QUERIES: [&str; 3] = [" from pg_catalog.", " from pg_type", "select set_config(?)"];
 
 #[derive(Clone)]
 pub(super) struct Statement {
@@ -82,12 +82,20 @@ fn only_prepares(statement: &str) -> bool {
                 && (rest.starts_with('@') || !rest.contains('.'))
         }
         ("select", rest) => {
-            PREPARING_QUERIES.contains(&rest) || CATALOG_QUERIES.iter().any(|it| text.contains(it))
+            PREPARING_QUERIES.contains(&rest)
+                || CATALOG_QUERIES.iter().any(|it| text.contains(it))
+                || reads_only_variables(rest)
         }
         // asyncpg asks so for the types that it does not know.
         ("with", rest) => rest.starts_with("recursive typeinfo_tree"),
         (verb, _) => PREPARING_VERBS.contains(&verb),
     }
+}
+
+/// MySQL's drivers ask for `@@version` and the like. PostgreSQL has `@@` as an operator, with a value on its left.
+fn reads_only_variables(selected: &str) -> bool {
+    let has_variable = selected.split(',').any(|column| column.trim_start().starts_with("@@"));
+    has_variable && !selected.contains(" from ")
 }
 
 #[derive(Default)]
@@ -134,6 +142,7 @@ impl Statements {
             is_read,
             is_empty_commit,
             script_name: None,
+            error: None,
         }
     }
 
@@ -145,5 +154,24 @@ impl Statements {
             return format!("{shape} after {}", std::mem::take(&mut self.previous));
         }
         shape
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Statement;
+
+    #[test]
+    fn only_a_query_of_variables_is_a_preparation() {
+        for (text, is_preparation) in [
+            ("SELECT @@version_comment LIMIT 1", true),
+            ("SELECT VERSION(), @@sql_mode", true),
+            ("SELECT title FROM articles WHERE to_tsvector(title) @@ plainto_tsquery($1)", false),
+            ("SELECT doc @@ '$.a > 1' FROM docs", false),
+            ("SELECT to_tsvector($1) @@ to_tsquery($2)", false),
+            ("SELECT total, @@hostname FROM orders", false),
+        ] {
+            assert_eq!(Statement::new(text).is_preparation, is_preparation, "{text}");
+        }
     }
 }

@@ -227,10 +227,11 @@ impl Connection {
         match fate {
             Fate::Pass => {}
             Fate::Reset => self.reset(),
-            Fate::Close => self.abort(ServerEnd::Closed(None)),
-            Fate::Status(status) => {
+            Fate::Close | Fate::Status(_) | Fate::Error => {
                 self.abort(ServerEnd::Closed(None));
-                self.replies.push(&calls::http_answer(status), Vec::new());
+                if let Some(answer) = self.gate.as_ref().and_then(Gate::answer) {
+                    self.replies.push(&answer, Vec::new());
+                }
             }
         }
         self.release_call();
