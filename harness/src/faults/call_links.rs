@@ -62,6 +62,10 @@ impl CallLinks {
         self.all().filter(|ends| !is_of_client(ends)).collect()
     }
 
+    pub(crate) fn of_caller(&self, caller: &str) -> BTreeSet<Ends> {
+        self.all().filter(|ends| ends.caller == caller).collect()
+    }
+
     /// Returns whether a step waits for a call of a client, which must then use the proxy.
     pub(crate) fn watches_clients(&self, schedule: &Schedule) -> bool {
         let mut points = schedule.steps.iter().filter_map(|step| Some((step, step.call_point()?)));

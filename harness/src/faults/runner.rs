@@ -14,7 +14,7 @@
 //! | `selection` | resolves node selectors at injection |
 //! | `triggers` | waits for elections, restarts, log lines and traffic |
 //! | `file_points` | stops servers at a file operation |
-//! | `call_points` | holds a network call |
+//! | `call_points`, `variations` | holds a network call; what a trial of `each_call` adds to its fault |
 //! | `write_points` | chooses the call for a kill of the first round |
 //! | `requests` | takes the point of a step from the scenarios |
 //! | `first_start` | stops a server before the load, while it creates its files |
@@ -75,6 +75,7 @@ mod step;
 mod triggers;
 mod turns;
 mod uptime;
+pub(crate) mod variations;
 mod watchers;
 mod write_points;
 

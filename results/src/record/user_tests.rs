@@ -82,6 +82,9 @@ pub struct TestFailure {
     pub source: Option<String>,
     /// In ns since the start of the run.
     pub time: u64,
+    /// The beginning of the trial of `each_call` that is to blame. Earlier faults belong to other trials.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<u64>,
     /// The faults that were active, as the test wrote them.
     pub faults: Vec<String>,
 }

@@ -23,6 +23,8 @@ pub(crate) struct FaultsOfTest {
     pub(crate) active: Vec<String>,
     pub(crate) healed: Vec<String>,
     pub(crate) warnings: Vec<String>,
+    /// What its block has tried, if all trials have passed.
+    pub(crate) summary: Option<String>,
     /// Why one of them has tested nothing.
     #[serde(skip)]
     pub(crate) unverified: Vec<String>,

@@ -32,7 +32,12 @@ pub(crate) enum Operation {
         aborted: bool,
     },
     Recover,
-    Block,
+    Block {
+        /// Without it, the calls get only resets.
+        faults: Option<String>,
+        /// How a test asks this library for all faults.
+        full_form: Option<String>,
+    },
     Leave {
         error: Option<String>,
     },

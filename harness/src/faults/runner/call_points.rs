@@ -7,7 +7,7 @@
 //! | Holding the bytes of a client | `targets/src/io/proxy/connection.rs` |
 //! | The calls and outages that a hunt tries next, and the runs that go on beside its jobs | `harness/src/drivers/hunt/own_code/`, `harness/src/drivers/hunt/lanes.rs` |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
@@ -25,6 +25,7 @@ use super::clients::Victim;
 use super::events::{POINT, RESTART, prelude_event};
 use super::journal::{Journal, Mark};
 use super::outcome::{Healing, Injection};
+use super::variations::Variation;
 use super::write_points::Writes;
 use crate::faults::call_links::{CallLinks, is_of_client};
 use crate::faults::kinds::network::{DEFAULT_STATUS, LATE, RESET};
@@ -50,6 +51,8 @@ pub(super) struct CallPoints {
     secrets: OnceLock<Vec<String>>,
     pub(super) journal: Mutex<Journal>,
     pub(super) writes: Mutex<Writes>,
+    /// By the ids of their steps.
+    pub(super) variations: Mutex<BTreeMap<u64, Variation>>,
 }
 
 impl FaultRunner {
@@ -120,6 +123,7 @@ impl FaultRunner {
         Trap {
             needs_http: step.network_fault() == Some(NetworkFault::Status),
             takes_waiting: self.watchers.has(step.id),
+            yields: self.variation(step.id) == Some(Variation::Yielding),
             ..Trap::new(point.clone(), self.call_links().of_step(step, point))
         }
     }
@@ -178,7 +182,8 @@ impl FaultRunner {
             Some(call) if call.is_one_way => "; that call has no answer, so use `before:`",
             Some(_) if point.stage != Stage::Before => "; no final answer came",
             _ if calls.iter().any(|call| call.is_uncertain) => {
-                "; TLS and unknown protocols have no other names"
+                "; TLS and unknown protocols have no other names. A driver may choose TLS by itself; turn that off \
+                 with its option, such as `sslmode=disable` or `ssl_disabled=True`"
             }
             _ if point.name.is_empty() && point.occurrence == 1 => {
                 "; a handshake or a heartbeat counts only if the point names it"
@@ -259,6 +264,9 @@ impl FaultRunner {
             _ if !step.acts_on_one_call() => return None,
             _ => match step.network_fault()?.at_call()? {
                 AtCall::Reset => (Order::Resolve(step.id, Fate::Reset), "connections_reset"),
+                AtCall::Close if self.variation(step.id) == Some(Variation::ErrorAnswer) => {
+                    (Order::Resolve(step.id, Fate::Error), "calls_answered")
+                }
                 AtCall::Close => (Order::Resolve(step.id, Fate::Close), "connections_closed"),
                 AtCall::Status => (
                     Order::Resolve(step.id, Fate::Status(step.status.unwrap_or(DEFAULT_STATUS))),
@@ -267,6 +275,7 @@ impl FaultRunner {
                 AtCall::Keep => (Order::Keep(step.id, caught.ends.clone()), "calls_held"),
             },
         };
+        self.begin_sequel(step.id, caught).await;
         Some(match self.order(order).await.caught {
             Some(_) => Injection::Installed(json!({ effect: 1 })),
             None => Injection::Skipped(format!("{} ended while the call was held", caught.ends.callee)),
@@ -311,7 +320,11 @@ impl FaultRunner {
     /// Heals a fault that acts on one call.
     pub(super) async fn heal_call(&self, id: u64) -> Healing {
         let released = self.order(Order::Resolve(id, Fate::Pass)).await.caught;
-        Healing::done(json!({"calls_released": u8::from(released.is_some())}))
+        let mut evidence = json!({"calls_released": u8::from(released.is_some())});
+        if let Some(resets) = self.end_variation(id).await {
+            evidence["further_connections_reset"] = json!(resets);
+        }
+        Healing::done(evidence)
     }
 
     /// Drops the counts of the deployment, since no fault can strike there.

@@ -1,6 +1,6 @@
 //! The calls that have been made since one of the user's tests began.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{MutexGuard, PoisonError};
 
 use calls::{Caught, Ends, Order};
@@ -17,6 +17,8 @@ pub(crate) struct Journal {
     /// For each link that has been used, the number of the mark after its latest use.
     last_uses: BTreeMap<Ends, u64>,
     latest: Mark,
+    /// The ends that have made a call since the run began, also before this test.
+    pub(crate) callers: BTreeSet<String>,
 }
 
 /// A moment in a journal.
@@ -52,13 +54,16 @@ impl FaultRunner {
         let omitted =
             journal.latest.omitted + report.omitted + report.trace.len().saturating_sub(room) as u64;
         journal.calls.extend(report.trace.into_iter().take(room));
+        journal.callers.extend(report.used.iter().map(|ends| ends.caller.clone()));
         journal.last_uses.extend(report.used.into_iter().map(|ends| (ends, number)));
         journal.latest = Mark { number, calls: journal.calls.len(), omitted };
         journal.latest
     }
 
     pub(crate) async fn clear_journal(&self) {
-        self.order(Order::TakeTrace).await;
-        *self.journal() = Journal::default();
+        self.mark_journal().await;
+        let mut journal = self.journal();
+        let callers = std::mem::take(&mut journal.callers);
+        *journal = Journal { callers, ..Journal::default() };
     }
 }

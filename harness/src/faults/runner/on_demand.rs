@@ -74,6 +74,8 @@ impl FaultRunner {
             if let Err(error) = performed.await {
                 runner.watchers.note(id, |state| state.problem = Some(Problem::NotHealed(error.to_string())));
             }
+            // A step that was skipped has not been healed.
+            runner.end_variation(id).await;
             runner.watchers.note_end(id);
         });
         demanded

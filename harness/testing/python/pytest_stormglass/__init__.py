@@ -10,7 +10,7 @@
 |---|---|
 | `storm` | what a test calls; start here |
 | `faults` | a fault as a block and as a handle |
-| `each_call` | the block whose calls are lost, one in each trial |
+| `each_call` | the block whose calls fail, one in each trial |
 | `trials` | runs a test again with fresh fixtures |
 | `catching` | finds out whether a test has caught exactly our error |
 | `answers` | the values that calls return |

@@ -17,6 +17,7 @@ from .trials import INTERRUPTS, Timeouts, Trial
 __tracebackhide__ = True
 
 HEADING = "Stormglass"
+SUMMARY = "stormglass_summary"
 MAX_MESSAGE_CHARS = 4000
 # This guards against a process that never says stop. Stormglass has a lower limit.
 MAX_TRIALS = 10_000
@@ -115,6 +116,9 @@ class RunningTest:
         self._is_excusable = was_excusable and (outcome["passed"] or outcome.get("excusable", True))
         for text in outcome.get("warnings", ()):
             self._warn(text)
+        if summary := outcome.get("summary"):
+            # The report carries its properties from a worker of pytest-xdist to the terminal.
+            self._item.user_properties.append((SUMMARY, summary))
         if outcome["report"]:
             self._item.user_properties.append(("stormglass_report", outcome["report"]))
         if not outcome["passed"]:
@@ -185,6 +189,7 @@ class Judging:
         self.failed_starts: list[BaseException] = []
         self._ended: RunningTest | None = None
         self._is_in_body = False
+        self._summaries: list[str] = []
 
     def is_repeating(self) -> bool:
         return self.running is not None and self.running.deployment.is_repeating
@@ -219,3 +224,13 @@ class Judging:
             _withdraw_xfail(made.get_result())
         if self._ended:
             self._ended.amend(made.get_result(), call)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.when == "call" and report.passed:
+            self._summaries += [f"{report.nodeid}: {text}" for name, text in report.user_properties if name == SUMMARY]
+
+    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
+        if self._summaries:
+            terminalreporter.section(f"{HEADING}: each_call")
+        for line in self._summaries:
+            terminalreporter.line(line)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from . import faults, waiting
 from .answers import Endpoint, Verdict, read_endpoint, read_verdict
 from .deployment import Deployment
@@ -35,9 +37,13 @@ class Storm:
         """Returns the endpoint's URL, with the login if the target has one."""
         return self.endpoint(name).url
 
-    def each_call(self) -> EachCallBlock:
-        """Returns a block. The test runs without a fault, and then with each request and each answer in it lost."""
-        return EachCallBlock(self._deployment)
+    def each_call(self, faults: str | Sequence[str] | None = None) -> EachCallBlock:
+        """Returns a block. The test runs without a fault, and then once for each way in which a call in it can fail.
+
+        `faults` is `"all"`, or lists some of `reset`, `error`, `cut`, `reconnect`, `outage` and `late`. The last two
+        end with the block, or after a bound such as `all=2s`. Without `faults`, each call gets only resets.
+        """
+        return EachCallBlock(self._deployment, faults)
 
     def fault(self, text: str, when: str | None = None) -> faults.FaultBlock:
         """Returns a block for `with` or `async with`, which injects the fault and heals it at its end."""

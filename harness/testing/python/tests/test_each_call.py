@@ -59,7 +59,7 @@ def test_each_trial_has_fresh_function_fixtures(bank, scope, workers):
         def runs():
             runs = []
             yield runs
-            assert len(runs) % 6 == 0
+            assert len(runs) % 7 == 0
         class TestClass:
             @pytest.mark.parametrize("n", [1, 2])
             def test_fresh(self, storm, db, tmp_path, caplog, capsys, runs, n):

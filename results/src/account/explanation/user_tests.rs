@@ -1,5 +1,6 @@
 //! Leads the explanation with the user's test, if tests drove the run.
 
+use super::faults::Faults;
 use super::record::Record;
 use super::{Explanation, Outcome};
 use crate::judgement::failures;
@@ -15,6 +16,12 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
     let tests = TestEvent::all(record.log);
     if let Some((name, failure)) = tests.iter().find_map(|test| Some((&test.name, test.failure.as_ref()?))) {
         describe_failure(name, failure, explanation);
+        if let Some(since) = failure.since {
+            let mut faults = Faults::around(record, since, failure.time, failure.time);
+            faults.0.retain(|(attempt, _)| attempt.time >= since);
+            explanation.fault_sentence = faults.sentence(record, None);
+            explanation.faults = faults.listed(record);
+        }
         let others = record.results.evidence().filter(|(checker, _)| is_of_workload(record, checker));
         explanation.notes.extend(others.take(1).map(|(_, evidence)| sentence(evidence.sentence())));
         return;

@@ -56,9 +56,11 @@ impl Session<'_> {
 }
 
 fn at_call(fault: &TestFault) -> String {
-    let moment = match fault.planned.call_point().map(|point| point.stage) {
-        Some(calls::Stage::Before) => "before the server got that request",
-        _ => "before the caller got that answer",
-    };
-    format!("{}, {moment}", fault.planned.fault.label())
+    let is_before = fault.planned.call_point().is_some_and(|point| point.stage == calls::Stage::Before);
+    match (fault.of_trial.and_then(|it| it.effect), is_before) {
+        (Some(effect), true) => format!("{effect}; the server did not get that request"),
+        (Some(effect), false) => format!("{effect}; the server had answered that request"),
+        (None, true) => format!("{}, before the server got that request", fault.planned.fault.label()),
+        (None, false) => format!("{}, before the caller got that answer", fault.planned.fault.label()),
+    }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use calls::Nature;
+use targets::internal::Role;
 
 use super::Session;
 use super::faults::{Miss, TestFault};
@@ -60,16 +61,34 @@ impl Session<'_> {
         // The other nodes of a cluster can show what has happened to one.
         let is_affected = |end: &String| places.contains(links.role_of(end));
         let hides_attempts = fault.planned.fault.class() != FaultClass::Pause;
-        let has_own_role = links.roles.len() > 1 && links.roles.iter().any(|role| role.is_own);
+        let own_roles =
+            Vec::from_iter(links.roles.iter().filter(|role| role.is_own && links.roles.len() > 1));
         let journal = self.runner.journal();
         let used = journal
             .used_since(fault.injected_at)
             .filter(|it| is_affected(&it.caller) || is_affected(&it.callee));
         let (by_test, by_roles): (Vec<&calls::Ends>, Vec<_>) = used.partition(|ends| is_of_client(ends));
+        let (struck, others): (Vec<&Role>, Vec<&Role>) =
+            own_roles.iter().partition(|role| places.contains(role.name.as_str()));
+        let has_ever_called = |role: &&Role| journal.callers.iter().any(|caller| role.has(caller));
         // A worker is noticed by what it leaves undone.
-        let is_own = links.roles.iter().any(|role| role.is_own && places.contains(role.name.as_str()));
-        if !by_roles.is_empty() || has_own_role && (hides_attempts || is_own || !links.sees_roles) {
+        let is_worker = |role: &&Role| !role.has_readiness;
+        let was_asked =
+            |role: &&Role| journal.used_since(fault.injected_at).any(|ends| role.has(&ends.callee));
+        let may_call = |role: &&Role| is_worker(role) || has_ever_called(role) || was_asked(role);
+        let may_be_unseen =
+            !links.sees_roles && !own_roles.is_empty() || hides_attempts && others.iter().any(may_call);
+        if !by_roles.is_empty() || may_be_unseen || struck.iter().any(is_worker) {
             return None;
+        }
+        // A server that calls others may work in the background too.
+        if let Some(role) = struck.iter().copied().find(has_ever_called) {
+            return by_test.is_empty().then(|| {
+                Miss::Doubt(format!(
+                    "nothing called {} after the fault `{text}`; unless it works in the background, {CHECK_ADDRESS}",
+                    role.name
+                ))
+            });
         }
         let Some(link) = by_test.first() else {
             // The kernel refuses a connection to a server that is down without telling the proxy.
@@ -93,7 +112,9 @@ impl Session<'_> {
         let node = &link.callee;
         let is_cluster = links.nodes.iter().filter(|node| is_affected(node)).count() > places.len();
         if !is_cluster && !fault.planned.is_between_places() && Carrier::Proxy.refusal(variety).is_some() {
-            return Some(Miss::Failure(format!(
+            // The first connection of the user's server to another role may not have got as far as a packet of TCP.
+            let miss = if own_roles.is_empty() { Miss::Failure } else { Miss::Warning };
+            return Some(miss(format!(
                 "the fault `{text}` acts on packets between nodes, and let the test's requests to {node} pass; use \
                  `partition` or `network:reset`"
             )));

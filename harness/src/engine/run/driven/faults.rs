@@ -1,6 +1,7 @@
 //! Injects and heals the faults of a test, and waits until the system has recovered from them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use machines::nodes::cluster::futures_all;
 use results::internal::{NETWORK_CALL, RecoveryWait, Sought};
@@ -9,6 +10,7 @@ use serde_json::{Value as Json, json};
 use super::{Refusal, Session, refuse};
 use crate::engine::run::failure::ExecuteError;
 use crate::faults::runner::journal::Mark;
+use crate::faults::runner::variations::Variation;
 use crate::faults::runner::{Demanded, Problem, StepState};
 use crate::faults::{FaultClass, Step};
 
@@ -24,12 +26,22 @@ pub(super) struct TestFault {
     pub(super) planned: Step,
     pub(super) injected_at: Mark,
     pub(super) healed_at: Option<Mark>,
-    /// Whether `each_call` has set it. That names a point which is not reached, and does not complain.
-    pub(super) is_of_trial: bool,
+    /// Set if it is that of `each_call`, which names a point that is not reached, and does not complain.
+    pub(super) of_trial: Option<OfTrial>,
     /// Whether the test has asked for its end, and so learns how that went.
     is_settled: bool,
     /// When an error left its block, if it was still in force then.
     pub(super) aborted_at: Option<u64>,
+}
+
+/// How the fault of a trial differs from the entry that it builds on.
+#[derive(Clone, Copy)]
+pub(super) struct OfTrial {
+    pub(super) variation: Option<Variation>,
+    /// It heals itself this long after it has struck.
+    pub(super) bound: Option<Duration>,
+    /// Describes it in the list of calls.
+    pub(super) effect: Option<&'static str>,
 }
 
 /// Why a fault may have tested nothing.
@@ -61,7 +73,7 @@ impl TestFault {
 
     fn complaint(&self, state: &StepState) -> Option<String> {
         let text = &self.text;
-        Some(match state.problem.as_ref().filter(|_| !self.is_of_trial)? {
+        Some(match state.problem.as_ref().filter(|_| self.of_trial.is_none())? {
             Problem::NoEffect(reason) => format!("the fault `{text}` did not take effect: {reason}"),
             Problem::MetNoTraffic => format!(
                 "the fault `{text}` affected no connection; send a request while it is active, to an address that \
@@ -88,17 +100,29 @@ impl Session<'_> {
     }
 
     pub(super) async fn inject(&self, entry: &str, when: Option<&str>) -> Result<Json, Refusal> {
-        let (id, begun) = self.begin_fault(entry, when).await?;
+        let (id, begun) = self.begin_fault(entry, when, None).await?;
         Ok(json!({"fault": id, "nodes": begun.nodes, "evidence": begun.evidence}))
     }
 
-    pub(super) async fn inject_for_trial(&self, entry: &str, when: &str) -> Result<u64, Refusal> {
-        let (id, _) = self.begin_fault(entry, Some(when)).await?;
-        self.state.borrow_mut().faults.iter_mut().for_each(|fault| fault.is_of_trial |= fault.id == id);
+    pub(super) async fn inject_for_trial(
+        &self,
+        entry: &str,
+        when: &str,
+        of_trial: OfTrial,
+    ) -> Result<u64, Refusal> {
+        let (id, _) = self.begin_fault(entry, Some(when), Some(of_trial)).await?;
+        for fault in self.state.borrow_mut().faults.iter_mut().filter(|fault| fault.id == id) {
+            fault.of_trial = Some(of_trial);
+        }
         Ok(id)
     }
 
-    async fn begin_fault(&self, entry: &str, when: Option<&str>) -> Result<(u64, StepState), Refusal> {
+    async fn begin_fault(
+        &self,
+        entry: &str,
+        when: Option<&str>,
+        of_trial: Option<OfTrial>,
+    ) -> Result<(u64, StepState), Refusal> {
         let injected_at = self.runner.mark_journal().await;
         let most = if self.plan.takes_turns { 1 } else { MAX_ACTIVE };
         if self.active_faults() >= most {
@@ -107,7 +131,14 @@ impl Session<'_> {
         let trigger = when.map(str::parse).transpose().or_else(|error| refuse(format!("`when`: {error}")))?;
         let number = self.state.borrow().faults.len() as u64;
         let id = self.state.borrow().next_fault;
-        let step = Step { id, ..self.plan.step_for_test(self.driven, entry, trigger, number)? };
+        let mut step = Step { id, ..self.plan.step_for_test(self.driven, entry, trigger, number)? };
+        if let Some(bound) = of_trial.and_then(|it| it.bound) {
+            step.full_length = true;
+            step.for_ms = bound.as_millis() as u64;
+        }
+        if let Some(variation) = of_trial.and_then(|it| it.variation) {
+            self.runner.vary(id, variation);
+        }
         let class = step.fault.class();
         let fault = TestFault {
             id,
@@ -115,7 +146,8 @@ impl Session<'_> {
             planned: step.clone(),
             injected_at,
             healed_at: None,
-            is_of_trial: false,
+            // A trial whose fault cannot be set must complain.
+            of_trial: None,
             step: self.runner.demand(step, self.fault_runtime),
             is_settled: false,
             aborted_at: None,
@@ -169,7 +201,7 @@ impl Session<'_> {
     pub(super) async fn heal(&self, id: Option<u64>) -> Result<Json, Refusal> {
         let heal = async |fault: TestFault| {
             let has_begun = fault.planned.after.is_none() || fault.step.state().evidence.is_some();
-            if fault.planned.full_length && has_begun {
+            if fault.planned.full_length && has_begun && fault.of_trial.is_none() {
                 fault.step.ended().await;
             }
             let state = fault.step.heal().await;

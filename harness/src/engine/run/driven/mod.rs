@@ -144,7 +144,7 @@ impl Session<'_> {
     async fn answer(&self, Request { id, operation }: Request) {
         use Operation::{Block, Heal, Inject, Leave, Recover};
         let is_about_fault =
-            matches!(operation, Inject { .. } | Heal { .. } | Recover | Block | Leave { .. });
+            matches!(operation, Inject { .. } | Heal { .. } | Recover | Block { .. } | Leave { .. });
         let result: Result<Json, Refusal> = match operation {
             Operation::Begin { name } => self.begin(&name).await,
             Operation::Address { name } => self.address(name.as_deref().unwrap_or_default()).await,
@@ -152,7 +152,9 @@ impl Session<'_> {
             Operation::Heal { fault, aborted: true } => self.abort(fault).await,
             Operation::Heal { fault, aborted: false } => self.heal(fault).await,
             Operation::Recover => self.recover().await,
-            Operation::Block => self.enter_block().await,
+            Operation::Block { faults, full_form } => {
+                self.enter_block(faults.as_deref(), full_form.as_deref()).await
+            }
             Operation::Leave { error } => self.leave_block(error).await,
             Operation::Trial { failure, hung } => self.end_trial(failure, hung).await,
             Operation::End { .. } => self.end(&operation).await,

@@ -10,7 +10,6 @@ use results::text::shorten;
 use serde_json::{Value as Json, json};
 use tokio::time::{sleep, timeout};
 
-use super::each_call::FAULT;
 use super::excerpt::{Excerpt, secrets};
 use super::faults::Miss;
 use super::{Refusal, Session, refuse};
@@ -109,7 +108,7 @@ impl Session<'_> {
         let reported = if let Operation::End { failure, .. } = request { failure.as_ref() } else { None };
         let mut time = self.recorder.now();
         let mut faults = FaultsOfTest { calls: self.call_list().await, ..FaultsOfTest::default() };
-        for fault in self.state.borrow().faults.iter().filter(|fault| !fault.is_of_trial) {
+        for fault in self.state.borrow().faults.iter().filter(|fault| fault.of_trial.is_none()) {
             let left_at =
                 fault.aborted_at.filter(|_| reported.is_some_and(|it| it.during.contains(&fault.id)));
             time = time.min(left_at.unwrap_or(time));
@@ -118,11 +117,13 @@ impl Session<'_> {
             group.push(fault.text.clone());
         }
         let mut blamed = faults.active.clone();
-        if let Some((ended, point)) =
+        let mut since = None;
+        if let Some(((began, ended), fault)) =
             self.state.borrow().each_call.as_ref().and_then(|it| it.sweep.first_failure())
         {
             time = ended;
-            blamed.push(format!("{FAULT} {point}"));
+            since = Some(began);
+            blamed.push(fault);
         }
         let secrets = secrets(self.plan);
         let stored = |text: &str, most: usize| shorten(&mask_urls(&secrets.mask(text)), most);
@@ -131,7 +132,8 @@ impl Session<'_> {
             faults.unverified = self.driven.link.take_unexpected(request);
             self.add_findings(&mut faults);
         }
-        for text in faults.unverified.iter_mut().chain(&mut faults.findings).chain(&mut faults.warnings) {
+        let remarks = faults.warnings.iter_mut().chain(&mut faults.summary);
+        for text in faults.unverified.iter_mut().chain(&mut faults.findings).chain(remarks) {
             *text = stored(text, MAX_MESSAGE_CHARS);
         }
         faults.own_error = reported.map(|it| it.message.clone()).unwrap_or_default();
@@ -145,6 +147,7 @@ impl Session<'_> {
             line: reported.line,
             source: source_line(reported).map(|line| stored(&line, MAX_NAME_CHARS)),
             time,
+            since,
             faults: blamed,
         });
         if let Some(Running { name, began, .. }) = &self.state.borrow().test {
@@ -180,6 +183,7 @@ impl Session<'_> {
             .unverified
             .extend(sweep.obstacle().or_else(|| sweep.missed_writes().filter(|_| self.driven.is_strict)));
         faults.warnings.extend(sweep.warnings());
+        faults.summary = sweep.summary();
         if let Some(calls) = sweep.shown_calls() {
             faults.calls = calls;
         }

@@ -1,0 +1,242 @@
+//! What a test is told about its sweep.
+
+use std::fmt::Display;
+
+use calls::CallPoint;
+use results::text::shorten;
+
+use super::VARIABLE;
+use super::kinds::{Attempt, Kind};
+use super::points::verb_of;
+use super::sweep::{Ending, Struck, Sweep, Unprovoked};
+use crate::engine::flags::shell::quote;
+
+const RESET: &str = "let each trial begin with fresh data and caches";
+const FULL_FORM: &str = "the faults \"all\"";
+const MAX_NAMED: usize = 5;
+const MAX_MESSAGE_CHARS: usize = 200;
+
+fn named(items: &[impl Display]) -> String {
+    let first = Vec::from_iter(items.iter().take(MAX_NAMED).map(|item| format!("`{item}`"))).join(", ");
+    match items.len().saturating_sub(MAX_NAMED) {
+        0 => first,
+        others => format!("{first} and {others} more"),
+    }
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+impl Ending {
+    fn summary(&self) -> String {
+        match self {
+            Ending::Passed => String::new(),
+            Ending::Failed { message, .. } => {
+                shorten(message.trim().lines().next().unwrap_or("the test failed"), MAX_MESSAGE_CHARS)
+            }
+            Ending::Hung(limit) => format!(
+                "the test hung for {} s; to allow more, put --op-timeout=1m into the option `args`",
+                limit.as_secs()
+            ),
+        }
+    }
+
+    fn is_like(&self, other: &Ending) -> bool {
+        matches!((self, other), (Ending::Failed { line, .. }, Ending::Failed { line: other, .. }) if line == other)
+    }
+}
+
+impl Struck {
+    /// Returns the lines below its point.
+    fn details(&self) -> Vec<String> {
+        let effect = self.attempt.kind.effect().map(|effect| format!("    the fault: {effect}"));
+        let mut lines = Vec::from_iter(effect);
+        lines.push(format!("    repeat it with {VARIABLE}={}", quote(&self.attempt.to_string())));
+        if let Some(error) = self.trial.error.as_deref().and_then(|error| error.lines().next()) {
+            lines.push(format!("    the block ended with {}", shorten(error, MAX_MESSAGE_CHARS)));
+        }
+        lines
+    }
+}
+
+impl Sweep {
+    /// Names the writes of the first trial that no later one has made, unless only their names have changed.
+    pub(in crate::engine::run::driven) fn missed_writes(&self) -> Option<String> {
+        let unreached = self.agenda.unreached();
+        let mut missed = self.first.writes.clone();
+        missed.retain(|point| unreached.contains(point) && !self.is_renamed(point));
+        missed
+            .first()
+            .map(|_| format!("only the first trial reached {}, which may write; {RESET}", named(&missed)))
+    }
+
+    /// A name that holds a value differs in every trial, while another statement keeps its name.
+    fn is_renamed(&self, write: &CallPoint) -> bool {
+        let verb = verb_of(&write.name);
+        self.new_names.iter().any(|(name, trials)| verb_of(name) == verb && *trials == 1)
+    }
+
+    /// Returns the lines on the failures that the faults have caused.
+    pub(in crate::engine::run::driven) fn findings(&self) -> Vec<String> {
+        [self.failed_trials(), self.lasting_damage()].concat()
+    }
+
+    /// The failures at neighbouring points are one.
+    fn failed_trials(&self) -> Vec<String> {
+        let struck = self.agenda.struck().count();
+        let mut lines = match self.failures.len() {
+            0 => return Vec::new(),
+            count if self.agenda.selection.is_bare => {
+                vec![format!("the test failed at {count} of {struck} points:")]
+            }
+            count => vec![format!("the test failed under {count} of {}:", counted(struck, "fault"))],
+        };
+        let groups = self.failures.chunk_by(|one, next| {
+            one.position + 1 == next.position && one.trial.ending.is_like(&next.trial.ending)
+        });
+        for group in groups.take(MAX_NAMED) {
+            let others =
+                if group.len() > 1 { format!(" and the next {}", group.len() - 1) } else { String::new() };
+            lines.push(format!("  {}{others}: {}", group[0].attempt, group[0].trial.ending.summary()));
+            lines.extend(group[0].details());
+        }
+        if struck > 1 && self.failures.len() == struck {
+            let advice = "every point failed; the rule must allow that the block does nothing. A plain connection stays \
+                          broken, so read the result on a second one; a pool must work again by itself";
+            lines.push(advice.to_owned());
+        }
+        lines
+    }
+
+    fn lasting_damage(&self) -> Vec<String> {
+        let Some(Unprovoked { trial, after: Some(struck), .. }) = &self.unprovoked else { return Vec::new() };
+        let mut lines = vec![
+            format!("`{}` has done lasting damage:", struck.attempt),
+            format!(
+                "  the test passed twice without a fault, and now fails without one: {}",
+                trial.ending.summary()
+            ),
+        ];
+        lines.extend(struck.details());
+        let earlier = Vec::from_iter(self.agenda.struck().rev().skip(1));
+        if !earlier.is_empty() {
+            lines.push(format!("    the faults before it may have added to the damage: {}", named(&earlier)));
+        }
+        let advice = "look for a connection, a lock or a slot that an error does not give back, or for data that the \
+                      test does not reset";
+        lines.push(advice.to_owned());
+        lines
+    }
+
+    /// Returns why the trials show nothing, if that is so.
+    pub(in crate::engine::run::driven) fn obstacle(&self) -> Option<String> {
+        if let Some(Unprovoked { trial, after, .. }) = &self.unprovoked {
+            return after.is_none().then(|| {
+                format!(
+                    "the test fails when it is repeated, before any fault ({}); old data is the likely cause, so {RESET}",
+                    trial.ending.summary()
+                )
+            });
+        }
+        let is_idle =
+            self.agenda.struck().all(|attempt| self.agenda.known.of_sessions.contains(&attempt.point));
+        if !is_idle || self.has_failed_at_first || !self.failures.is_empty() {
+            return None;
+        }
+        let unreached = self.agenda.unreached();
+        match &self.agenda.chosen {
+            Some(_) if self.agenda.struck().next().is_some() => None,
+            Some(chosen) => {
+                Some(format!("the block never reached `{chosen}`; unset {VARIABLE} to try its present calls"))
+            }
+            None if self.agenda.known.points.is_empty() => None,
+            None if unreached.is_empty() => {
+                Some("the chosen faults suit no call of the block; add `reset`, or choose `all`".to_owned())
+            }
+            None => {
+                Some(format!("no later trial made the calls of the first: {}; {RESET}", named(&unreached)))
+            }
+        }
+    }
+
+    fn has_passed(&self) -> bool {
+        !self.has_failed_at_first
+            && self.failures.is_empty()
+            && self.unprovoked.is_none()
+            && self.obstacle().is_none()
+    }
+
+    fn errors(&self) -> usize {
+        self.agenda.tried.iter().filter(|tried| tried.strike.as_ref().is_some_and(|it| it.has_error)).count()
+    }
+
+    /// None of these fails a test, also not with `strict`.
+    pub(in crate::engine::run::driven) fn warnings(&self) -> Vec<String> {
+        let mut unreached = self.agenda.unreached();
+        unreached.retain(|point| !self.agenda.known.of_sessions.contains(point));
+        let groups = [("not reached", &unreached[..]), ("not tried", self.agenda.untried())];
+        let filled = groups.into_iter().filter(|(_, points)| !points.is_empty() && !self.has_failed_at_first);
+        let mut warnings =
+            Vec::from_iter(filled.map(|(label, points)| format!("{label}: {}", named(points))));
+        warnings.extend(self.first.warnings.clone());
+        if let Some(chosen) = &self.agenda.chosen {
+            warnings.push(format!("{VARIABLE} is set, so only `{chosen}` was tried"));
+        } else if self.has_passed() {
+            warnings.extend(self.absorbed());
+            warnings.extend([Kind::Outage, Kind::Late].into_iter().filter_map(|kind| self.waited_out(kind)));
+        }
+        warnings
+    }
+
+    fn absorbed(&self) -> Option<String> {
+        let has_fault = self.agenda.struck().next().is_some();
+        let full_form = self.full_form.as_deref().unwrap_or(FULL_FORM);
+        (self.agenda.selection.is_bare && has_fault && self.errors() == 0).then(|| {
+            format!(
+                "no fault ended the block with an error, so the driver or your code has absorbed them all; to exhaust \
+                 its retries, use {full_form}"
+            )
+        })
+    }
+
+    /// A test that sets a bound knows that its code may wait.
+    fn waited_out(&self, kind: Kind) -> Option<String> {
+        let Attempt { point, bound, .. } = self.agenda.waited_out().find(|attempt| attempt.kind == kind)?;
+        let bound = durations::written(bound.filter(|_| self.agenda.selection.bound(kind).is_none())?);
+        let (fault, setting) =
+            if kind == Kind::Late { ("a late answer", "timeout") } else { ("an outage", "limit on retries") };
+        Some(format!(
+            "the block waited out {fault} of {bound} at `{point}`; to test what happens if it gives up, set a shorter \
+             {setting}, or a longer fault such as `all,{}=70s`",
+            kind.name()
+        ))
+    }
+
+    /// Returns one line on what a sweep that has passed has tried.
+    pub(in crate::engine::run::driven) fn summary(&self) -> Option<String> {
+        let struck = Vec::from_iter(self.agenda.struck());
+        if struck.is_empty() || !self.has_passed() {
+            return None;
+        }
+        let of_kind = |kind: Kind| {
+            let count = struck.iter().filter(|attempt| attempt.kind == kind).count();
+            (count > 0).then(|| format!("{count} {}", kind.name()))
+        };
+        let kinds = Vec::from_iter(Kind::ALL.into_iter().filter_map(of_kind)).join(", ");
+        let is_first_at_point = |at: &usize| struck[..*at].iter().all(|it| it.point != struck[*at].point);
+        let points = counted((0..struck.len()).filter(is_first_at_point).count(), "point");
+        let mut parts = vec![
+            format!("tried {} at {points} ({kinds})", counted(struck.len(), "fault")),
+            format!("{} ended the block with an error", self.errors()),
+        ];
+        if self.agenda.skipped > 0 {
+            parts.push(format!("{} more could not differ", self.agenda.skipped));
+        }
+        if !self.later_writes.is_empty() {
+            let names = named(&Vec::from_iter(&self.later_writes));
+            parts.push(format!("not tried, because they came after the block: {names}"));
+        }
+        Some(parts.join("; "))
+    }
+}

@@ -1,0 +1,124 @@
+//! Sequences of trials, and what they must be said to show.
+
+use calls::CallPoint;
+
+use super::*;
+
+fn trial(ending: Ending, strike: Option<Strike>) -> Trial {
+    Trial { strike, span: (0, 0), ending, error: None, calls: Vec::new() }
+}
+
+/// Each letter is a trial: it passes, passes after an error, fails, hangs, misses its point, or fails before it.
+fn after_with(selection: Selection, trials: &str) -> Sweep {
+    let mut sweep = Sweep::new(selection, None, None);
+    let points = ["A", "B", "C", "D"].map(|name| CallPoint { name: name.to_owned(), ..CallPoint::any() });
+    sweep.learn(Found { writes: points[3..].into(), points: points.into(), ..Found::default() });
+    for (at, letter) in trials.char_indices() {
+        let ending = match letter {
+            'f' | 'b' => Ending::Failed { message: "wrong total".to_owned(), line: Some(7) },
+            'h' => Ending::Hung(Duration::from_secs(10)),
+            _ => Ending::Passed,
+        };
+        let is_struck = sweep.attempt().is_some() && !"mb".contains(letter);
+        let strike = Strike { has_error: letter == 'e', has_later_calls: true, ..Strike::default() };
+        assert_eq!(
+            sweep.advance(trial(ending, is_struck.then_some(strike))),
+            at + 1 < trials.len(),
+            "{trials}"
+        );
+    }
+    sweep
+}
+
+fn after(trials: &str) -> Sweep {
+    after_with(Selection::default(), trials)
+}
+
+#[test]
+fn neighbouring_failures_are_one_after_their_controls() {
+    let sweep = after("pppfpfpm");
+    assert_eq!(
+        sweep.findings(),
+        [
+            "the test failed at 2 of 3 points:",
+            "  before:call(B) and the next 1: wrong total",
+            "    repeat it with STORMGLASS_CALL='before:call(B)'"
+        ]
+    );
+    assert_eq!((sweep.shown_trial(), sweep.obstacle(), sweep.summary()), (Some(3), None, None));
+    assert_eq!(sweep.warnings(), ["not reached: `before:call(D)`"]);
+    assert!(sweep.missed_writes().is_some_and(|text| text.contains("call(D)")));
+    assert_eq!(after("ppmppp").missed_writes(), None);
+}
+
+#[test]
+fn a_failure_without_a_fault_after_two_passes_is_lasting_damage() {
+    for (trials, point, shown) in
+        [("ppppppf", "D", 6), ("pppff", "B", 3), ("ppppb", "B", 4), ("ppppmb", "B", 5)]
+    {
+        let sweep = after(trials);
+        let findings = sweep.findings().join("\n");
+        assert!(
+            findings.starts_with(&format!("`before:call({point})` has done lasting damage")),
+            "{findings}"
+        );
+        assert!(!findings.contains("own connections"), "{findings}");
+        assert_eq!((sweep.shown_trial(), sweep.obstacle()), (Some(shown), None), "{trials}");
+    }
+}
+
+#[test]
+fn old_data_or_no_strike_is_neither_a_finding_nor_a_pass() {
+    for sweep in [after("pf"), after("ppb"), after("ppmmmm")] {
+        assert!(sweep.findings().is_empty() && sweep.obstacle().is_some() && sweep.summary().is_none());
+    }
+}
+
+#[test]
+fn only_a_bare_sweep_whose_faults_were_all_absorbed_names_the_full_form() {
+    assert!(after("ppppppp").warnings()[0].contains("\"all\""));
+    assert!(after("pppeppp").warnings().is_empty());
+    assert!(after_with(Selection::parse("reset").unwrap(), "ppppppp").warnings().is_empty());
+}
+
+#[test]
+fn a_pass_says_what_it_tried() {
+    let mut sweep = after_with(Selection::parse("reset,outage").unwrap(), "ppppppeeepp");
+    sweep.later_writes.insert("INCRBY".to_owned());
+    assert_eq!(
+        sweep.summary().unwrap(),
+        "tried 8 faults at 4 points (4 reset, 4 outage); 3 ended the block with an error; \
+         not tried, because they came after the block: `INCRBY`"
+    );
+}
+
+#[test]
+fn a_failure_ends_the_sweep_with_its_kind() {
+    let sweep = after_with(Selection::parse("reconnect,outage").unwrap(), &format!("ppfp{}", "p".repeat(12)));
+    assert_eq!(sweep.findings()[1], "  reconnect before:call(A): wrong total");
+    assert!(sweep.agenda.struck().all(|attempt| attempt.kind.name() == "reconnect"));
+}
+
+#[test]
+fn only_a_varying_name_stands_in_for_a_write_of_the_first_trial() {
+    for (names, is_missed) in [
+        (["INSERT INTO bonus", "INSERT INTO visits", "INSERT INTO visits"], true),
+        (["POST /carts/ann", "POST /carts/bob", "POST /carts/eve"], false),
+    ] {
+        let mut sweep = Sweep::default();
+        for name in names {
+            let points = vec![CallPoint { name: name.to_owned(), ..CallPoint::any() }];
+            let names = [name.to_owned()].into();
+            sweep.learn(Found { writes: points.clone(), points, names, ..Found::default() });
+            sweep.advance(trial(Ending::Passed, None));
+        }
+        assert_eq!(sweep.missed_writes().is_some(), is_missed, "{names:?}");
+    }
+}
+
+#[test]
+fn a_hang_ends_the_trials() {
+    let sweep = after("pppph");
+    assert!(sweep.findings()[1].contains("hung"));
+    assert_eq!(sweep.warnings(), ["not tried: `before:call(D)`"]);
+}
