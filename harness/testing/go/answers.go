@@ -37,5 +37,6 @@ type Verdict struct {
 type outcome struct {
 	Passed   bool
 	Warnings []string
+	Summary  string
 	Text     string
 }

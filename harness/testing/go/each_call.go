@@ -10,12 +10,26 @@ const maxTrials = 10_000
 
 // EachCall runs body without a fault, and then with each request and each answer of its [Trial.Block] lost.
 // The body sets up its data, calls Block once, and checks what must hold. It fails through its own t.
+// A driver that retries hides these faults from your code, so prefer [Storm.EachCallWith].
 func (s *Storm) EachCall(body func(t *Trial)) {
+	s.T.Helper()
+	s.runTrials(nil, body)
+}
+
+// EachCallWith is [Storm.EachCall] with a choice of faults. "all" tries every way in which a call fails.
+// Otherwise, list some of "reset,error,cut,outage,reconnect,late".
+// "outage=2s", "late=500ms" and "all=2s" limit how long the faults last.
+func (s *Storm) EachCallWith(faults string, body func(t *Trial)) {
+	s.T.Helper()
+	s.runTrials(&faults, body)
+}
+
+func (s *Storm) runTrials(faults *string, body func(t *Trial)) {
 	s.T.Helper()
 	var failures []*failure
 	limit := callLimit
 	for len(failures) < maxTrials {
-		result := runTrial(s, body, limit)
+		result := runTrial(s, faults, body, limit)
 		if s.T.Skipped() {
 			s.T.SkipNow()
 		}

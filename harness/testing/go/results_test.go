@@ -3,6 +3,7 @@ package stormglass_test
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -13,6 +14,22 @@ import (
 func TestCorrectTestsPassWithoutDataRaces(t *testing.T) {
 	output := newRunner(t, "TestPass.*", "-race", "-parallel=4").expectExit(0)
 	expectText(t, output, "--- PASS: TestPassVerdict", "--- SKIP: TestPassSkip", "warning in TestPassWarning")
+}
+
+func TestAPassSaysWhatItTriedAndWarnsOnlyOfAbsorbedFaults(t *testing.T) {
+	output := newRunner(t, "TestPassEachCall|TestPassAbsorbed|TestPassAllFaults").expectExit(0)
+	expectText(t, output, "Stormglass in TestPassAllFaults: ", "warning in TestPassAbsorbed", `EachCallWith("all", body)`)
+	if strings.Count(output, "EachCallWith") != 1 {
+		t.Errorf("only the bare sweep that absorbs its faults needs the full form:\n%s", output)
+	}
+}
+
+func TestAProgramThatIgnoresTheFaultsFailsTheTest(t *testing.T) {
+	program, err := filepath.Abs("../tests/old-program")
+	check(t, err)
+	runner := newRunner(t, "TestLostInOutage")
+	runner.Env = append(runner.Env, "REAL_STORMGLASS="+os.Getenv("STORMGLASS"), "STORMGLASS="+program)
+	expectText(t, runner.expectExit(1), "upgrade the program")
 }
 
 func TestTheReportLeadsWithTheTestAndItsLine(t *testing.T) {
@@ -46,6 +63,8 @@ func TestAFailureSaysWhy(t *testing.T) {
 		"TestNilPanic":       "panic: ",
 		"TestDeferredHeal":   "panic: no price",
 		"TestHalfDone":       "STORMGLASS_CALL='after:",
+		"TestLostInOutage":   "the block ended with no more retries",
+		"TestUnknownFault":   "outtage",
 		"TestOwnError":       "no price",
 		"TestNoBlock":        "tried nothing",
 		"TestHang":           "the trial did not end",

@@ -90,6 +90,9 @@ func (s *Storm) end(t testing.TB, after lifetime) {
 		// Only -v shows the log of a test that has passed.
 		fmt.Printf("%s warning in %s: %s\n", heading, t.Name(), text)
 	}
+	if result.Summary != "" {
+		fmt.Printf("%s in %s: %s\n", heading, t.Name(), result.Summary)
+	}
 	switch {
 	case err != nil:
 		t.Errorf("%s\n%v", heading, err)

@@ -1,6 +1,7 @@
 package stormglass
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -10,11 +11,17 @@ import (
 	"time"
 )
 
+const fullForm = `EachCallWith("all", body)`
+
+var errTooOld = errors.New("this program cannot choose the faults of EachCallWith; upgrade the program to the version of this module")
+
 // A Trial is one run of the body of [Storm.EachCall]. It is a testing.TB with failures and clean-ups of its own.
 type Trial struct {
 	testing.TB
 
 	storm *Storm
+	// faults is nil if the test has not chosen any.
+	faults *string
 
 	mutex    sync.Mutex
 	result   trialResult
@@ -27,8 +34,8 @@ type trialResult struct {
 	hasHung  bool
 }
 
-func runTrial(storm *Storm, body func(*Trial), limit time.Duration) trialResult {
-	t := &Trial{TB: storm.recorder.TB, storm: storm}
+func runTrial(storm *Storm, faults *string, body func(*Trial), limit time.Duration) trialResult {
+	t := &Trial{TB: storm.recorder.TB, storm: storm, faults: faults}
 	hadFailed := t.TB.Failed()
 	ended := make(chan struct{})
 	go func() {
@@ -85,15 +92,21 @@ func (t *Trial) update(change func()) trialResult {
 
 func (t *Trial) current() trialResult { return t.update(func() {}) }
 
-// Block marks the calls to lose. It returns the error of action if the fault has struck; otherwise an error is fatal.
+// Block marks the calls that get the faults. It returns nil if action has succeeded.
+// It returns the error of action if the fault has struck; otherwise an error is fatal.
 func (t *Trial) Block(action func() error) error {
-	must(t, t.call("block", nil))
+	must(t, t.enter())
 	t.update(func() { t.result.hasBlock = true })
 	var left struct{ Struck bool }
 	var refusal error
+	leave := request{"op": "leave"}
 	err := func() error {
-		defer func() { refusal = t.call("leave", &left) }()
-		return action()
+		defer func() { refusal = t.call(leave, &left) }()
+		err := action()
+		if err != nil {
+			leave["error"] = shorten(fmt.Sprint(err))
+		}
+		return err
 	}()
 	if err != nil && !left.Struck {
 		t.Fatal(err)
@@ -102,12 +115,36 @@ func (t *Trial) Block(action func() error) error {
 	return err
 }
 
-func (t *Trial) call(op string, result any) error {
+func (t *Trial) enter() error {
+	fields := request{"op": "block", "full_form": fullForm}
+	if t.faults != nil {
+		fields["faults"] = *t.faults
+	}
+	var entered struct{ Faults *string }
+	if err := t.call(fields, &entered); err != nil {
+		return err
+	}
+	// An older program ignores the field, and would pass the test with fewer faults.
+	if t.faults != nil && entered.Faults == nil {
+		return errTooOld
+	}
+	return nil
+}
+
+// shorten keeps a message within a line of the protocol.
+func shorten(message string) string {
+	if len(message) > maxMessageBytes {
+		return message[:maxMessageBytes]
+	}
+	return message
+}
+
+func (t *Trial) call(fields request, result any) error {
 	// An abandoned trial stops here for good, because its clean-ups would disturb a later one.
 	if t.current().hasHung {
 		select {}
 	}
-	return t.storm.deployment.link.call(request{"op": op}, endLimit, result)
+	return t.storm.deployment.link.call(fields, endLimit, result)
 }
 
 // Cleanup registers a function for the end of this trial.
@@ -117,10 +154,7 @@ func (t *Trial) Cleanup(cleanup func()) {
 
 // Error fails this trial. Only its first message is kept.
 func (t *Trial) Error(args ...any) {
-	message := strings.TrimSpace(fmt.Sprintln(args...))
-	if len(message) > maxMessageBytes {
-		message = message[:maxMessageBytes]
-	}
+	message := shorten(strings.TrimSpace(fmt.Sprintln(args...)))
 	t.update(func() {
 		if t.result.failure == nil {
 			t.result.failure = &failure{location: readStack().testLine(), Message: message}

@@ -34,6 +34,7 @@ pub(crate) struct Judgement {
     pub(crate) text: String,
     pub(crate) excusable: bool,
     pub(crate) warnings: Vec<String>,
+    pub(crate) summary: Option<String>,
 }
 
 impl Deployment {

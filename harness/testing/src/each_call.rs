@@ -11,12 +11,13 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use crate::deployment::{Deployment, or_fail};
-use crate::failure::{Failure, last_panic};
+use crate::failure::{Failure, last_panic, shorten};
 use crate::link::{CALL_LIMIT, CallError, END_LIMIT};
 use crate::running_test::RunningTest;
 
 /// This guards against a process that never says stop. Stormglass has a lower limit.
 const MAX_TRIALS: usize = 10_000;
+const FULL_FORM: &str = r#"each_call_with("all", body)"#;
 
 pub(crate) type Body = Arc<dyn Fn(&Trial) + Send + Sync>;
 
@@ -26,6 +27,7 @@ pub(crate) type Body = Arc<dyn Fn(&Trial) + Send + Sync>;
 pub struct Trial {
     /// A trial that hangs must not keep the deployment alive.
     deployment: Weak<Deployment>,
+    faults: Option<String>,
     has_block: AtomicBool,
     has_hung: AtomicBool,
 }
@@ -38,16 +40,21 @@ struct Order {
 }
 
 impl Trial {
-    /// Marks the calls to lose. Returns `None` if the fault has struck and `action` has returned an error.
+    /// Marks the calls that get the faults. Returns `Some` if `action` has succeeded, and `None` if the fault has
+    /// struck and `action` has returned an error.
     ///
     /// # Panics
     /// Panics on an error without a fault, and on a block without calls. A panic in `action` fails the trial.
     #[track_caller]
     pub fn block<T, E: Debug>(&self, action: impl FnOnce() -> Result<T, E>) -> Option<T> {
-        or_fail(self.call("block"));
+        self.enter();
         self.has_block.store(true, Ordering::SeqCst);
         let ended = panic::catch_unwind(AssertUnwindSafe(action));
-        let left = self.call("leave");
+        let error = match &ended {
+            Ok(Err(error)) => Some(shorten(&format!("{error:?}"))),
+            _ => None,
+        };
+        let left = self.call(json!({"op": "leave", "error": error}));
         match ended {
             Err(payload) => panic::resume_unwind(payload),
             Ok(Ok(value)) => or_fail(left.map(|_| Some(value))),
@@ -56,13 +63,25 @@ impl Trial {
         }
     }
 
-    fn call(&self, op: &str) -> Result<Json, CallError> {
+    #[track_caller]
+    fn enter(&self) {
+        let request = json!({"op": "block", "faults": self.faults, "full_form": FULL_FORM});
+        let entered = or_fail(self.call(request));
+        // An older program ignores the field, and would pass the test with fewer faults.
+        assert!(
+            self.faults.is_none() || entered["faults"].is_string(),
+            "stormglass: this program cannot choose the faults of `each_call_with`; upgrade the program to the \
+             version of stormglass-test"
+        );
+    }
+
+    fn call(&self, request: Json) -> Result<Json, CallError> {
         // An abandoned trial stops here, because its destructors would disturb a later one.
         if self.has_hung.load(Ordering::SeqCst) {
             thread::sleep(Duration::MAX);
         }
         let deployment = or_fail(self.deployment.upgrade().ok_or("the test has ended"));
-        deployment.link.call(json!({"op": op}), END_LIMIT)
+        deployment.link.call(request, END_LIMIT)
     }
 
     /// A thread cannot be interrupted, so one that hangs is left behind.
@@ -84,12 +103,13 @@ impl Trial {
 
 /// Returns the failure that the test should show.
 #[track_caller]
-pub(crate) fn run_trials(test: &RunningTest, body: &Body) -> Option<Arc<Failure>> {
+pub(crate) fn run_trials(test: &RunningTest, faults: Option<&str>, body: &Body) -> Option<Arc<Failure>> {
     let mut failures = Vec::new();
     let mut limit = CALL_LIMIT;
     while failures.len() < MAX_TRIALS {
         let deployment = Arc::downgrade(test.deployment());
-        let trial = Arc::new(Trial { deployment, has_block: false.into(), has_hung: false.into() });
+        let faults = faults.map(str::to_owned);
+        let trial = Arc::new(Trial { deployment, faults, has_block: false.into(), has_hung: false.into() });
         let failure = trial.run(Arc::clone(body), limit);
         if failures.is_empty() && !trial.has_block.load(Ordering::SeqCst) {
             assert!(failure.is_some(), "stormglass: `each_call` tried nothing; mark the calls with `block`");

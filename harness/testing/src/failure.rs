@@ -26,7 +26,7 @@ pub(crate) struct Failure {
 impl Failure {
     pub(crate) fn new(message: &str, location: Option<&Location<'_>>) -> Arc<Self> {
         Arc::new(Failure {
-            message: message.chars().take(MAX_MESSAGE_CHARS).collect(),
+            message: shorten(message),
             file: location.map(|location| location.file().to_owned()),
             line: location.map(Location::line),
             backtrace: Backtrace::force_capture(),
@@ -53,6 +53,11 @@ impl Failure {
         let (_, position) = frames.split_once(&marker)?;
         position.split([':', '\n']).next()?.parse().ok()
     }
+}
+
+/// Keeps a message within a line of the protocol.
+pub(crate) fn shorten(message: &str) -> String {
+    message.chars().take(MAX_MESSAGE_CHARS).collect()
 }
 
 /// The compiler's paths begin at the workspace, but a test runs in the directory of its package, and may leave it.

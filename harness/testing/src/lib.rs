@@ -9,7 +9,7 @@
 //! assert!(is_healthy(&storm.address()));
 //! ```
 //!
-//! [`Storm::each_call`] loses each request and each answer of a block in turn.
+//! [`Storm::each_call_with`] makes each call of a block fail in turn.
 //! [`Options`] changes the deployment, and [`Shared`] gives one deployment to several tests.
 //! [`should_skip`] lets a test return early on macOS and Windows.
 //! [`Run`] leaves the clients and the faults to Stormglass, and returns an [`Outcome`].

@@ -124,6 +124,9 @@ impl Drop for RunningTest {
             // The runner hides what a passed test has printed with `eprintln!`.
             let _ = writeln!(io::stderr(), "{HEADING} warning in {}: {text}", self.name);
         }
+        if let Some(summary) = &judgement.summary {
+            let _ = writeln!(io::stderr(), "{HEADING} in {}: {summary}", self.name);
+        }
         let finding = format!("{}\n{}", lock(&self.raised).join("\n"), judgement.text);
         if !judgement.passed && !judgement.excusable && would_hide(self.start, &finding) {
             fail_at_exit(format!("`should_panic` does not excuse {}\n{}", self.name, finding.trim()));

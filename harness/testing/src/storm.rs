@@ -72,10 +72,24 @@ impl Storm {
     /// Runs `trial` without a fault, and then with each request and each answer of its [`Trial::block`] lost.
     ///
     /// Each run has its own thread, which is left behind if it hangs. So move the addresses into the closure.
+    /// A driver that retries hides these faults from your code, so prefer [`Storm::each_call_with`].
     #[track_caller]
     pub fn each_call(&self, trial: impl Fn(&Trial) + Send + Sync + 'static) {
-        let body: Body = Arc::new(trial);
-        if let Some(failure) = run_trials(&self.test, &body) {
+        self.sweep(None, &(Arc::new(trial) as Body));
+    }
+
+    /// Like [`Storm::each_call`], with a choice of faults. `"all"` tries every way in which a call fails.
+    ///
+    /// Otherwise, list some of `"reset,error,cut,outage,reconnect,late"`. `outage=2s`, `late=500ms` and `all=2s`
+    /// limit how long the faults last.
+    #[track_caller]
+    pub fn each_call_with(&self, faults: &str, trial: impl Fn(&Trial) + Send + Sync + 'static) {
+        self.sweep(Some(faults), &(Arc::new(trial) as Body));
+    }
+
+    #[track_caller]
+    fn sweep(&self, faults: Option<&str>, body: &Body) {
+        if let Some(failure) = run_trials(&self.test, faults, body) {
             resume(failure);
         }
     }

@@ -1,6 +1,7 @@
 import type { Options, Storm, SuiteOptions, Target } from "./lib/types.js";
 
-export type { Block, Endpoint, Fault, FaultOptions, Options, Storm, SuiteOptions, Target, Verdict } from "./lib/types.js";
+export type { Block, EachCallOptions, TrialBlock } from "./lib/types.js";
+export type { Endpoint, Fault, FaultOptions, Options, Storm, SuiteOptions, Target, Verdict } from "./lib/types.js";
 export { StormglassError } from "./lib/types.js";
 
 /** Uses the deployment of `globalSetup`. No other test file runs at the same time as this one. */

@@ -20,6 +20,11 @@ function circus() {
   return Reflect.get(globalThis, key);
 }
 
+/** @returns {import("./lib/uncaught.js").RunnerListeners} */
+function jestListeners() {
+  return { process: circus().parentProcess, count: Infinity };
+}
+
 /**
  * @param {any[]} errors Jest's list for one test.
  * @param {any} first An error, or a pair of the error and the test's declaration.
@@ -71,7 +76,8 @@ function skipBlock() {
 /** @type {(target?: Target, options?: import("./lib/types.js").SuiteOptions) => object} */
 function useStormglass(target, options = {}) {
   const adviceOnConcurrency = "concurrent tests need `stormTest(target).concurrent`";
-  const deployments = new Deployments(target ?? SUITE_TARGET, options, { isWorkerProcess, adviceOnConcurrency });
+  const runner = { isWorkerProcess, adviceOnConcurrency, listeners: jestListeners() };
+  const deployments = new Deployments(target ?? SUITE_TARGET, options, runner);
   const file = expect.getState().testPath;
   if (whySkipped()) skipBlock();
   if (deployments.options.shared) {
@@ -97,7 +103,7 @@ function useStormglass(target, options = {}) {
 function stormTest(target, options = {}) {
   if (target === undefined) throw new StormglassError("`stormTest` needs a target; for that of `globalSetup`, call `useStormglass()`");
   if (options.shared) throw new StormglassError("`shared` needs `useStormglass`");
-  const deployments = new Deployments(target, options, { isWorkerProcess });
+  const deployments = new Deployments(target, options, { isWorkerProcess, listeners: jestListeners() });
   const file = expect.getState().testPath;
 
   /** @type {(declare: Function) => (name: string, body: Function, timeout?: number) => void} */

@@ -1,7 +1,8 @@
 import type { TestContext } from "node:test";
 import type { Options, Storm, SuiteOptions, Target } from "./lib/types.js";
 
-export type { Block, Endpoint, Fault, FaultOptions, Options, Storm, SuiteOptions, Target, Verdict } from "./lib/types.js";
+export type { Block, EachCallOptions, TrialBlock } from "./lib/types.js";
+export type { Endpoint, Fault, FaultOptions, Options, Storm, SuiteOptions, Target, Verdict } from "./lib/types.js";
 export { StormglassError } from "./lib/types.js";
 
 /** Deploys the target for the tests of this file or `describe` block, which must run one at a time. */

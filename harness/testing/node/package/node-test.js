@@ -16,6 +16,8 @@ const HOOK = { timeout: Infinity };
 const RUNNER = {
   isWorkerProcess: process.env.NODE_TEST_CONTEXT !== undefined,
   adviceOnConcurrency: "concurrent tests need `await stormglass(t, target)`",
+  // This runner fails a test for an uncaught error even if the application listens too.
+  listeners: { process, count: Infinity },
 };
 
 /** @type {WeakMap<object, string | undefined>} The tests that have called `skip`. */
@@ -136,7 +138,8 @@ async function begin(deployments, t) {
     const error = t.error ?? subtestError ?? hookError;
     const failure = error ? failureOf(t, error, deployments.site.origin) : undefined;
     if (skipReasons.has(t) && !failure) await test?.discardFaults();
-    if (test) await deployments.end(test, failure, { warn: (text) => t.diagnostic(text), withdrawExcuse });
+    const note = (/** @type {string} */ text) => t.diagnostic(text);
+    if (test) await deployments.end(test, failure, { warn: note, inform: note, withdrawExcuse });
     if (!failure) applySkip();
   });
   const test = await beginning;

@@ -1,6 +1,6 @@
 import type { StartOptions, Storm, Target } from "./lib/types.js";
 
-export type { Block, StartOptions, Storm, Target } from "./lib/types.js";
+export type { Block, EachCallOptions, StartOptions, Storm, Target, TrialBlock } from "./lib/types.js";
 export { StormglassError } from "./lib/types.js";
 
 export interface StartedStorm extends Storm {

@@ -11,6 +11,8 @@ import { UNLIMITED_MS } from "./lib/waiting.js";
 export { StormglassError } from "./lib/failure.js";
 
 const ADVICE = "concurrent tests need `stormTest(target)` without `shared`";
+// Vitest ignores an uncaught error if the process has a second listener.
+const LISTENERS = { process, count: 1 };
 
 /** @typedef {import("./lib/types.js").SuiteOptions} SuiteOptions */
 /** @typedef {import("./lib/types.js").Target} Target */
@@ -44,7 +46,8 @@ function skipBlock() {
  * @param {string} [adviceOnConcurrency]
  */
 function declare(target, options, adviceOnConcurrency) {
-  const deployments = new Deployments(target ?? SUITE_TARGET, options, { isWorkerProcess: isMainThread, adviceOnConcurrency });
+  const runner = { isWorkerProcess: isMainThread, adviceOnConcurrency, listeners: LISTENERS };
+  const deployments = new Deployments(target ?? SUITE_TARGET, options, runner);
   if (whySkipped()) {
     announceSkip();
   } else if (deployments.options.shared) {

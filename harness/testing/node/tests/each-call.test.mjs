@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
 import { JEST, NODE, Project, RUNNERS, VITEST, includes } from "./project.mjs";
 
@@ -33,6 +34,46 @@ for (const runner of RUNNERS) {
       test("failed no await", () => storm.eachCall((block) => void block(halves).catch(() => {})));`);
     await check(project);
     assert.match(project.text["failed half"], /70.*STORMGLASS_CALL='after:/s);
+    assert.match(project.output, /Stormglass in "passed atomic": \S/);
+    assert.doesNotMatch(project.output, /warning in "passed atomic".*eachCall/);
+  });
+
+  test(`${runner.name}: an uncaught error fails its trial`, async (t) => {
+    const project = new Project(t, runner);
+    project.tests(`${BANK}
+      const raise = () => { throw new Error("no listener"); };
+      const onLoss = (react) => () => send("MSET a 70 b 30").catch(react);
+      test("failed exception", () => check(onLoss(() => process.nextTick(raise))));
+      test("failed rejection", () => check(onLoss(() => void Promise.reject(new Error("no listener")))));
+      test("failed callback", () => check(onLoss(() => new Promise(() => setTimeout(raise)))));
+      test("failed late", () => storm.eachCall(async (block) => {
+        await block(() => send("SET c 1"));
+        if (!block.succeeded) setTimeout(raise, 5);
+      }));
+      test("failed at first", () => check(() => new Promise(() => setTimeout(raise))));
+      test("passed", () => check(onLoss(() => {})));`);
+    await check(project);
+    for (const name of ["exception", "rejection", "callback", "late"]) {
+      assert.match(project.text[`failed ${name}`], /would have crashed with an un.*no listener.*failed at 2 of 2 points.*STORMGLASS_CALL='/s);
+    }
+    includes(project.text["failed rejection"], "an unhandled rejection");
+    includes(project.text["failed at first"], "would have crashed");
+    assert.doesNotMatch(project.output, /asynchronous activity/);
+  });
+
+  test(`${runner.name}: the runner gets its uncaught errors back, also after a timeout`, async (t) => {
+    const project = new Project(t, runner);
+    project.tests(`${BANK}
+      test("passed", () => check(() => send("MSET a 70 b 30")));
+      timed("timeout", 100, () => storm.eachCall(() => new Promise(() => {})));
+      test("stray", async () => {
+        process.nextTick(() => { throw new Error("stray" + " error"); });
+        await ask(storm);
+      });`);
+    project.start();
+    await project.closed;
+    includes(project.output, "stray error");
+    assert.doesNotMatch(project.output, /would have crashed/);
   });
 
   test(`${runner.name}: only an explicit check excuses a fault that did not happen`, async (t) => {
@@ -68,6 +109,58 @@ for (const runner of RUNNERS) {
     assert.match(project.output, /Stormglass warning.*pause/);
   });
 }
+
+test("an uncaught error fails only its own of two concurrent tests", async (t) => {
+  const project = new Project(t, NODE);
+  project.tests(`
+    describe("both", { concurrency: true }, () => {
+      for (const name of ["failed", "passed"]) test(name, async (t) => {
+        const storm = await stormglass(t, "redis");
+        await storm.eachCall(async (block) => {
+          await awaitFile(name === "failed" ? "waiting" : ".");
+          if (name === "passed") announce("waiting", true);
+          if (name === "failed") setTimeout(() => { announce("thrown", true); throw new Error("no listener"); });
+          await awaitFile("thrown");
+          await block(() => ask(storm, "SET c 1"));
+        });
+      });
+    });`);
+  await check(project);
+});
+
+test("Vitest: an error that the application's own listener takes is no crash", async (t) => {
+  const project = new Project(t, VITEST);
+  project.tests(`${BANK}
+    process.on("unhandledRejection", () => {});
+    test("passed", () => check(() => send("MSET a 70 b 30").catch((error) => void Promise.reject(error))));`);
+  await check(project);
+});
+
+test("eachCall refuses wrong options", async (t) => {
+  const project = new Project(t, NODE);
+  project.tests(`${BANK}
+    const sweep = (options) => storm.eachCall((block) => block(() => send("SET c 1")), options);
+    test("failed name", () => sweep({ fault: "all" }));
+    test("failed string", () => sweep("all"));
+    test("failed type", () => sweep({ faults: true }));
+    test("failed fault", () => sweep({ faults: "outtage" }));`);
+  await check(project);
+  includes(project.text["failed name"], "only the option `faults`");
+  includes(project.text["failed string"], "only the option `faults`");
+  includes(project.text["failed type"], "must be a string");
+  includes(project.text["failed fault"], "outtage");
+});
+
+test("eachCall fails if the program ignores its faults", async (t) => {
+  const project = new Project(t, NODE);
+  project.tests(`${BANK}
+    test("passed", () => check(() => send("SET c 1")));
+    test("failed", () => storm.eachCall((block) => block(() => send("SET c 1")), { faults: "reset" }));`);
+  project.env.REAL_STORMGLASS = project.env.STORMGLASS;
+  project.env.STORMGLASS = join(import.meta.dirname, "../../tests/old-program");
+  await check(project);
+  includes(project.text.failed, "upgrade the program");
+});
 
 test("a trial that hangs is abandoned, and a handle names its call", async (t) => {
   const project = new Project(t, NODE);

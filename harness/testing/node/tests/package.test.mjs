@@ -82,6 +82,7 @@ test("TypeScript finds the declarations from ESM and CommonJS", async (t) => {
     test("own", async (t) => (await stormglass(t, "redis", { nodes: 3 })).recover());
     stormTest("redis").concurrent("fixture", async ({ storm }) => {
       const count: number = await storm.fault("pause", { when: "after:call" }, (fault) => fault.nodes.length);
+      await storm.eachCall((block): boolean => block.succeeded, { faults: ["reset", "outage"] });
       // @ts-expect-error
       const url: string = storm.url();
     });`;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { JEST, Project, RUNNERS, VITEST, includes } from "./project.mjs";
+import { JEST, NODE, Project, RUNNERS, VITEST, includes } from "./project.mjs";
 
 for (const runner of RUNNERS) {
   test(`${runner.name}: only a Redis without persistence fails, and the report has the name and line`, async (t) => {
@@ -25,6 +25,27 @@ for (const runner of RUNNERS) {
     includes(report, project.placeOf("EXISTS"));
   });
 }
+
+test("only the full form of eachCall finds the loss that a retry hides", async (t) => {
+  const project = new Project(t, NODE);
+  project.tests(`
+    const storm = useStormglass("redis", { shared: true, strict: true });
+    const attempt = async (request) => /^(\\+OK|:\\d)$/.test(await ask(storm, request));
+    const send = async (request) => (await attempt(request)) || (await attempt(request)) || Promise.reject(new Error("gave up"));
+    const move = (first, second) => async (block) => {
+      await send("FLUSHALL");
+      await send("SET a 1");
+      await block(() => send(first).then(() => send(second)));
+      assert.notEqual(await ask(storm, block.succeeded ? "EXISTS b" : "EXISTS a b"), ":0");
+    };
+    const faults = ["all", "late=100ms"];
+    test("bare", () => storm.eachCall(move("DEL a", "SET b 1")));
+    test("full", () => storm.eachCall(move("DEL a", "SET b 1"), { faults }));
+    test("correct", () => storm.eachCall(move("SET b 1", "DEL a"), { faults }));`);
+  assert.deepEqual(await project.run(), { bare: "passed", full: "failed", correct: "passed" });
+  assert.match(project.output, /warning in "bare": .*eachCall\(body, \{ faults: "all" \}\)/);
+  includes(project.text.full, "the block ended with gave up");
+});
 
 for (const runner of [JEST, VITEST]) {
   test(`${runner.name}: all tests use the server that the global set-up has prepared`, async (t) => {

@@ -266,6 +266,45 @@ fn hang() {
     });
 }
 
+/// Like a driver, it hides a single fault.
+fn ask_twice(address: &str, command: &str) -> io::Result<()> {
+    let attempt = || match ask(address, command)?.as_str() {
+        "+OK" | ":0" | ":1" => Ok(()),
+        answer => Err(io::Error::other(answer)),
+    };
+    attempt().or_else(|_| attempt()).map_err(|_| io::Error::other("no more retries"))
+}
+
+fn check_move(faults: &str, commands: [&'static str; 2]) {
+    let storm = Storm::start("redis");
+    let address = storm.address();
+    storm.each_call_with(faults, move |trial| {
+        ask(&address, "FLUSHALL").unwrap();
+        ask(&address, "SET a 1").unwrap();
+        let moved = trial.block(|| commands.iter().try_for_each(|command| ask_twice(&address, command)));
+        let keys = if moved.is_some() { "EXISTS b" } else { "EXISTS a b" };
+        assert_ne!(ask(&address, keys).unwrap(), ":0", "the item is lost");
+    });
+}
+
+#[test]
+#[ignore = "a case"]
+fn passes_with_all_faults() {
+    check_move("all=200ms", ["SET b 1", "DEL a"]);
+}
+
+#[test]
+#[ignore = "a case"]
+fn lost_in_outage() {
+    check_move("reset,outage", ["DEL a", "SET b 1"]);
+}
+
+#[test]
+#[ignore = "a case"]
+fn unknown_fault() {
+    check_move("outtage", ["SET b 1", "DEL a"]);
+}
+
 #[test]
 #[ignore = "a case"]
 fn passes_with_expected_complaints() {

@@ -1,10 +1,13 @@
 //! What the runner prints and what the report says.
 
+use std::env;
 use std::path::Path;
+use std::process::Command;
 
 use crate::runner::{Runner, read};
 
 const FAILED: i32 = 101;
+const OLD_PROGRAM: &str = include_str!("../old-program");
 
 #[track_caller]
 fn expect_text(text: &str, parts: &[&str]) {
@@ -15,7 +18,27 @@ fn expect_text(text: &str, parts: &[&str]) {
 
 #[test]
 fn correct_tests_pass_in_parallel() {
-    expect_text(&Runner::start("passes", 3).expect_exit(0), &["6 passed", "Stormglass warning in "]);
+    let output = Runner::start("passes", 3).expect_exit(0);
+    let summary = "Stormglass in cases::passes_with_all_faults: ";
+    expect_text(&output, &["7 passed", "Stormglass warning in ", summary]);
+    // The faults end these blocks with errors, so no warning advises the full form.
+    assert!(!output.contains("each_call_with"), "{output}");
+}
+
+#[test]
+fn a_program_that_ignores_the_faults_fails_the_test() {
+    let mut runner = Runner::start_with("lost_in_outage", |dir| {
+        // Another thread's child could inherit a file that this process writes, which would keep it from starting.
+        let program = dir.join("old-program");
+        let mut install = Command::new("sh");
+        install.args(["-c", r#"printf %s "$1" >"$2" && chmod +x "$2""#, "sh", OLD_PROGRAM]).arg(&program);
+        assert!(install.status().unwrap().success());
+        let mut command = Command::new(env::current_exe().unwrap());
+        command.env("REAL_STORMGLASS", env::var_os("STORMGLASS").unwrap_or_default());
+        command.env("STORMGLASS", program);
+        command
+    });
+    expect_text(&runner.expect_exit(FAILED), &["upgrade the program"]);
 }
 
 #[test]
@@ -41,6 +64,8 @@ fn the_report_leads_with_the_test_and_its_line() {
 fn a_failure_says_why() {
     let reasons = [
         ("half_done", ["half a pair", "STORMGLASS_CALL='after:"]),
+        ("lost_in_outage", ["the item is lost", "the block ended with Custom"]),
+        ("unknown_fault", ["cases.rs:", "outtage"]),
         ("own_error", ["without a fault", "no price"]),
         ("hang", ["the trial did not end", "STORMGLASS_CALL='before:"]),
         ("hidden_refusal", ["does not excuse", "partiton"]),

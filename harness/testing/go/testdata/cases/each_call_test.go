@@ -54,6 +54,53 @@ func TestHang(t *testing.T) {
 	})
 }
 
+// sendTwice hides a single fault, like a driver.
+func sendTwice(address, command string) error {
+	for attempt := 0; attempt < 2; attempt++ {
+		if reply := ask(address, command); reply == "+OK" || reply == ":0" || reply == ":1" {
+			return nil
+		}
+	}
+	return errors.New("no more retries")
+}
+
+func move(address, first, second string) func(*stormglass.Trial) {
+	return func(t *stormglass.Trial) {
+		ask(address, "FLUSHALL")
+		ask(address, "SET a 1")
+		err := t.Block(func() error {
+			if err := sendTwice(address, first); err != nil {
+				return err
+			}
+			return sendTwice(address, second)
+		})
+		if err == nil {
+			expect(t, ask(address, "EXISTS b"), ":1")
+		}
+		expect(t, ask(address, "EXISTS a b") == ":0", false)
+	}
+}
+
+func TestPassAllFaults(t *testing.T) {
+	storm := stormglass.Start(t, "redis", out)
+	storm.EachCallWith("all=200ms", move(storm.Address(), "SET b 1", "DEL a"))
+}
+
+func TestPassAbsorbed(t *testing.T) {
+	storm := stormglass.Start(t, "redis", out, stormglass.Strict())
+	storm.EachCall(move(storm.Address(), "DEL a", "SET b 1"))
+}
+
+func TestLostInOutage(t *testing.T) {
+	storm := stormglass.Start(t, "redis", out)
+	storm.EachCallWith("reset,outage", move(storm.Address(), "DEL a", "SET b 1"))
+}
+
+func TestUnknownFault(t *testing.T) {
+	storm := stormglass.Start(t, "redis", out)
+	storm.EachCallWith("outtage", move(storm.Address(), "SET b 1", "DEL a"))
+}
+
 func TestPassEvidence(t *testing.T) {
 	storm := stormglass.Start(t, "redis", out, stormglass.Strict(), stormglass.LogIgnore("a", "b"))
 	reset := storm.Inject("network:reset", stormglass.When("after:call"))

@@ -14,6 +14,14 @@ const END_MS = 900_000;
 /** Stands for the deployment of the global set-up. */
 const SUITE_TARGET = Symbol("suite");
 
+/**
+ * Jest and Vitest put a heading above each call of `console`, and Jest adds the stack.
+ * @param {string} text
+ */
+function printLine(text) {
+  process.stderr.write(`${text}\n`);
+}
+
 /** The time in which calls belong together: one test, or the hooks of a shared deployment. */
 class Span {
   hasEnded = false;
@@ -21,6 +29,10 @@ class Span {
   name = "";
   /** In node:test, a skip throws nothing, so the block of a fault must ask. */
   isSkipped = () => false;
+  /** @type {import("./uncaught.js").RunnerListeners | undefined} */
+  listeners;
+  /** @type {(() => void)[]} */
+  atEnd = [];
   /** @type {Map<number, any>} The faults whose blocks an error has left, each with that error. */
   aborted = new Map();
   /** @type {Map<number, Error>} The errors that say that a fault did not happen, by the number of the complaint. */
@@ -85,10 +97,11 @@ class Span {
   /**
    * @param {"end" | "stop"} op
    * @param {object} [fields]
-   * @returns {Promise<{passed: boolean, text: string, excusable?: boolean, warnings?: string[]}>}
+   * @returns {Promise<{passed: boolean, text: string, excusable?: boolean, warnings?: string[], summary?: string | null}>}
    */
   async conclude(op, fields) {
     this.hasEnded = true;
+    for (const step of this.atEnd) step();
     const silence = () => ({ error: `stormglass did not answer \`${op}\` within ${END_MS / 1000} s` });
     const answer = await within(END_MS, this.link.ask(op, fields), silence);
     return answer.result ?? { passed: false, excusable: false, text: answer.error };
@@ -109,7 +122,10 @@ class Deployments {
   /**
    * @param {import("./types.js").Target | symbol} target
    * @param {import("./types.js").SuiteOptions} options
-   * @param {{isWorkerProcess: boolean, adviceOnConcurrency?: string}} runner The advice forbids concurrent tests.
+   * @param {object} runner
+   * @param {boolean} runner.isWorkerProcess
+   * @param {string} [runner.adviceOnConcurrency] It forbids concurrent tests.
+   * @param {import("./uncaught.js").RunnerListeners} [runner.listeners]
    */
   constructor(target, options, runner) {
     if (target !== SUITE_TARGET) validate(target, options);
@@ -117,6 +133,7 @@ class Deployments {
     this.target = target;
     this.options = target === SUITE_TARGET ? { shared: true } : options;
     this.adviceOnConcurrency = runner.adviceOnConcurrency;
+    this.listeners = runner.listeners;
     this.watch = runner.isWorkerProcess ? [process.ppid] : [];
   }
 
@@ -172,6 +189,7 @@ class Deployments {
     this.running = new Span(system.link, system.nodes, file);
     this.running.isTest = true;
     this.running.name = name;
+    this.running.listeners = this.listeners;
     return this.running;
   }
 
@@ -181,10 +199,11 @@ class Deployments {
    * @param {import("./failure.js").Failure} [failure]
    * @param {object} [runner]
    * @param {(text: string) => void} [runner.warn]
+   * @param {(text: string) => void} [runner.inform]
    * @param {() => void} [runner.withdrawExcuse] Keeps the mark of a known bug from hiding this failure.
    * @param {boolean} [runner.hasFailedAsExpected] The runner has accepted the test's error, and discarded it.
    */
-  async end(test, failure, { warn = console.warn, withdrawExcuse, hasFailedAsExpected } = {}) {
+  async end(test, failure, { warn = console.warn, inform = printLine, withdrawExcuse, hasFailedAsExpected } = {}) {
     if (test.hasEnded) return;
     const stop = !this.options.shared;
     const described = failure && { ...describeFailure(failure, test.file), during: test.faultsAbortedBy(failure.error) };
@@ -193,6 +212,7 @@ class Deployments {
     this.running = undefined;
     this.#isBusy = false;
     for (const text of outcome.warnings ?? []) warn(`Stormglass warning in "${test.name}": ${text}`);
+    if (outcome.summary) inform(`Stormglass in "${test.name}": ${outcome.summary}`);
     if (!outcome.passed && outcome.excusable === false) withdrawExcuse?.();
     if (hasFailedAsExpected && outcome.excusable) return;
     const mayPass = !failure || failure.mayBeIgnored;

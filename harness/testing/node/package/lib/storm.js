@@ -33,7 +33,7 @@ function createStorm(current, whenStarted = current) {
     address: async (name) => (await call("address", { name })).address,
     url: async (name) => (await call("address", { name })).url,
 
-    eachCall: async (trial) => eachCall(current(), trial),
+    eachCall: async (trial, options) => eachCall(current(), trial, options),
 
     async inject(text, options) {
       const span = current();

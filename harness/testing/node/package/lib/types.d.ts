@@ -1,8 +1,11 @@
-/** Running servers, each a URL, `HOST:PORT` or `env:VARIABLE`. A key is `NAME` or `NAME:LOCAL_PORT`. */
+/**
+ * Servers, each a built-in one such as `postgres`, or a running one as a URL, `HOST:PORT` or `env:VARIABLE`. A key is
+ * `NAME`, or for a running server also `NAME:LOCAL_PORT`.
+ */
 type Servers = readonly (string | URL)[] | Readonly<Record<string, string | URL>>;
 
 /**
- * A built-in target, a target file or Compose project beside the test file or in the working directory, or running
+ * A built-in target, a target file or Compose project beside the test file or in the working directory, or several
  * servers. A function is called at each start, so it can return a port that an earlier hook has opened.
  */
 export type Target = string | URL | Servers | (() => string | URL | Servers | Promise<string | URL | Servers>);
@@ -68,8 +71,22 @@ export interface Verdict {
   report: string | null;
 }
 
-/** Marks the calls to lose. If the fault makes `action` throw, the result is `undefined`. */
+/** Marks the calls that get the faults. If the fault makes `action` throw, the result is `undefined`. */
 export type Block = <T>(action: () => T | PromiseLike<T>) => Promise<T | undefined>;
+
+/** The `Block` that a trial gets. */
+export interface TrialBlock extends Block {
+  /** Whether `action` has returned without an error. Correct code may fail to do its work under a lasting fault. */
+  readonly succeeded: boolean;
+}
+
+export interface EachCallOptions {
+  /**
+   * The faults to try at each point: `"all"`, or some of `reset`, `error`, `cut`, `outage`, `reconnect` and `late`, as
+   * an array or with commas. `outage=2s`, `late=500ms` and `all=2s` limit how long they last. The default is `reset`.
+   */
+  faults?: string | readonly string[];
+}
 
 export interface Storm {
   readonly nodes: string[];
@@ -78,8 +95,11 @@ export interface Storm {
   /** `127.0.0.1:PORT`. It stays the same when the server restarts. */
   address(name?: string): Promise<string>;
   url(name?: string): Promise<string>;
-  /** Runs `trial` without a fault, and then with each request and each answer of its block lost. */
-  eachCall(trial: (block: Block) => unknown): Promise<void>;
+  /**
+   * Runs `trial` without a fault, and then with each fault at each call of its block. `{ faults: "all" }` tries every
+   * way in which a call fails. An uncaught exception or an unhandled rejection fails its trial.
+   */
+  eachCall(trial: (block: TrialBlock) => unknown, options?: EachCallOptions): Promise<void>;
   /** Injects a fault such as `pause@db`, runs the block, and heals the fault. */
   fault<T>(fault: string, block: (fault: Fault) => T | Promise<T>): Promise<T>;
   fault<T>(fault: string, options: FaultOptions, block: (fault: Fault) => T | Promise<T>): Promise<T>;

@@ -7,6 +7,11 @@ const RETRY_MS = 20;
 /** The longest delay of a timer. Hooks use it, because Stormglass limits the start and the checks itself. */
 const UNLIMITED_MS = 2 ** 31 - 1;
 
+/** @type {(ms: number) => Promise<void>} */
+function pause(ms) {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
 /**
  * @template T
  * @param {number} limitMs
@@ -50,11 +55,11 @@ function retry(check, { timeout, site, isAbandoned }) {
       } catch (error) {
         lastError = error;
       }
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      await pause(RETRY_MS);
     }
     return giveUp();
   };
   return within(timeout, repeat(), giveUp);
 }
 
-module.exports = { UNLIMITED_MS, retry, within };
+module.exports = { UNLIMITED_MS, pause, retry, within };
