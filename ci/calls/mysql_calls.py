@@ -22,7 +22,7 @@ SCHEMA = [
 
 
 def login(trial: Trial) -> dict[str, Any]:
-    return {"host": trial.host, "port": trial.port, "user": "root", "autocommit": True, "ssl_disabled": True}
+    return {"host": trial.host, "port": trial.port, "user": "root", "autocommit": True}
 
 
 def observe(url: str) -> Count:
