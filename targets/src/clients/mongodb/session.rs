@@ -5,6 +5,7 @@ use bson::{Bson, Document, Uuid, doc};
 use checkers::Value;
 
 use super::Concerns;
+use super::definite::of_commit;
 use super::wire::{checked, exchange, number};
 use crate::clients::definite::ErrorClass;
 use crate::clients::error::ClientError;
@@ -174,7 +175,7 @@ impl Session for MongoSession {
     async fn commit(&mut self) -> Result<(), ClientError> {
         let mut command = doc! {"commitTransaction": 1};
         command.extend(self.concerns.of_writes());
-        self.end(command).await?;
+        self.end(command).await.map_err(of_commit)?;
         self.state = State::Outside;
         Ok(())
     }
