@@ -20,6 +20,7 @@ pub use crate::existing_servers::footprint::gauge::{Evictions, Gauge, NoReading,
 pub use crate::existing_servers::footprint::preflight::Requests;
 pub use crate::existing_servers::footprint::reader::{Heartbeat, Reader, ReaderConnection};
 pub use crate::existing_servers::footprint::witnesses::{Testimony, WitnessKeys};
+pub use crate::file::service::Mix;
 pub use crate::file::surroundings::offer_cache;
 pub use crate::systems::given_servers::GivenServers;
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
@@ -67,6 +68,14 @@ pub fn load_target(
     path: &std::path::Path,
 ) -> Result<std::sync::Arc<dyn crate::adapter::Adapter>, crate::file::FileError> {
     crate::file::load_any(path, built_in_target)
+}
+
+/// Returns the target that has these servers as its roles.
+///
+/// # Errors
+/// Fails if a server is malformed, unknown or repeated.
+pub fn load_mix(mix: &Mix<'_>) -> Result<std::sync::Arc<dyn crate::adapter::Adapter>, crate::OptionError> {
+    mix.read(built_in_target)
 }
 
 /// Returns whether a target file names a program for the simulator.

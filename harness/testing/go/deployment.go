@@ -27,7 +27,7 @@ type Deployment struct {
 
 // Start deploys a target for this test alone, and stops it when the test ends.
 // The target is a built-in one such as "redis", a target file, or a Compose file or directory.
-// It can also name running servers, as in "db=env:DATABASE_URL pay=http://127.0.0.1:8123/v1".
+// It can also name built-in and running servers, as in "db=postgres cache=env:REDIS_URL pay=http://127.0.0.1:8123/v1".
 func Start(t testing.TB, target string, options ...Option) *Storm {
 	t.Helper()
 	deployment, err := Deploy(target, options...)

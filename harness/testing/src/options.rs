@@ -25,7 +25,7 @@ impl<T: AsRef<Path>> From<T> for Options {
 
 impl Options {
     /// Takes a built-in target such as `redis`, a target file, or a Compose file or directory.
-    /// It can also name running servers, as in `db=env:DATABASE_URL pay=127.0.0.1:8123`.
+    /// It can also name built-in and running servers, as in `db=postgres cache=env:REDIS_URL pay=127.0.0.1:8123`.
     pub fn new(target: impl Into<PathBuf>) -> Self {
         let named = std::env::var_os("STORMGLASS").filter(|path| !path.is_empty());
         let program = named.unwrap_or_else(|| "stormglass".into());

@@ -11,6 +11,7 @@ use super::{
 use crate::existing_servers::footprint::Footprint;
 use crate::types::drill::Drill;
 use crate::types::fault_command::CommandContext;
+use crate::types::given_server::GivenServer;
 use crate::types::{Access, Contact, Failpoint, NodeAddress, OptionError, ServerInfo, TargetOptions};
 
 #[doc(hidden)]
@@ -33,6 +34,19 @@ impl dyn Adapter + '_ {
 
     pub fn existing_servers(&self) -> &dyn ExistingServers {
         self.capabilities().existing_servers.unwrap_or(&Absent)
+    }
+
+    /// Returns the running servers that a test has named, alone or beside built-in ones.
+    pub fn given_servers(&self) -> &[GivenServer] {
+        match self.capabilities().service {
+            Some(service) => service.running_servers(),
+            None => self.existing_servers().given(),
+        }
+    }
+
+    /// Returns the server that this node stands for, if it is one of those.
+    pub fn given_server(&self, node: &str) -> Option<&GivenServer> {
+        self.given_servers().iter().find(|server| server.name == node)
     }
 
     /// Returns the names and values of the workload defaults that have this basis.

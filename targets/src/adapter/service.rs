@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::Adapter;
+use crate::types::given_server::GivenServer;
 use crate::types::{Access, NodeAddress, TargetOptions};
 
 /// A group of nodes that run the same thing.
@@ -70,6 +71,11 @@ pub trait Service: Send + Sync {
     /// Returns the names of the nodes that serve clients. By default they are those of the first role.
     fn serving_nodes(&self) -> &[String] {
         self.roles().first().map_or(&[], |role| &role.nodes)
+    }
+
+    /// Returns the running servers that a test has named beside built-in ones. Each is a role with one node of its name.
+    fn running_servers(&self) -> &[GivenServer] {
+        &[]
     }
 
     /// Returns the addresses of a role's nodes, in their order, and its login.

@@ -52,9 +52,7 @@ impl Entrance {
         node: &NodeAddress,
         port: Option<u16>,
     ) -> Result<Self, EntranceError> {
-        if let Some(server) =
-            target.existing_servers().given().iter().find(|it| it.name == node.name.as_str())
-        {
+        if let Some(server) = target.given_server(&node.name) {
             return Self::of_given(server, port).await;
         }
         let (mut access, position) = access_to(target, cluster, options, node).unwrap_or_default();

@@ -53,7 +53,7 @@ mod restart;
 mod role_probe;
 mod scenario;
 mod secret;
-mod service;
+pub(crate) mod service;
 mod stages;
 mod step;
 mod stepped;

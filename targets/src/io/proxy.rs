@@ -13,12 +13,14 @@
 //! | `rule` | what a fault decides, and the evidence of its effect |
 //! | `connection`, `queue` | one connection and the messages that faults hold back |
 //! | `listener` | loopback addresses for client programs |
+//! | `dialer` | connections from the sandbox to running servers |
 //! | `relay` | loopback addresses for nodes without a sandbox |
 //! | `door`, `port` | whether a listener accepts, refuses or ignores a handshake |
 //! | `announced`, `frames` | rewrites the addresses in Redis replies for client programs |
 
 mod announced;
 mod connection;
+mod dialer;
 mod door;
 mod frames;
 mod listener;
@@ -133,6 +135,13 @@ impl Proxy {
     #[doc(hidden)]
     pub fn of_hosts(hosts: Vec<(String, usize)>) -> Self {
         Proxy { hosts, ..Proxy::new(Vec::new()) }
+    }
+
+    /// Adds servers that have no host of their own. The addresses are in the order of the servers, and may be empty.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_servers(self, servers: Vec<String>) -> Self {
+        Proxy { servers, ..self }
     }
 
     fn server_at(&self, address: &str) -> Option<usize> {
@@ -267,10 +276,7 @@ impl Proxy {
         while lock(&self.state).blocks_handshake(link) {
             changed.changed().await.map_err(io::Error::other)?;
         }
-        let socket = match &self.source_of {
-            Some(source_of) => Box::new(transport::connect_from(source_of(client), address).await?),
-            None => transport::connect(address).await?,
-        };
+        let socket = self.dial(client, address).await?;
         let mut state = lock(&self.state);
         if state.is_closed {
             return Err(io::Error::other("the run has ended"));
@@ -281,6 +287,18 @@ impl Proxy {
         state.connections.retain(|connection| connection.strong_count() > 0);
         state.connections.push(Arc::downgrade(&connection));
         Ok(ClientEnd::start(connection))
+    }
+
+    async fn dial(&self, client: u32, address: &str) -> io::Result<Box<dyn Transport>> {
+        if let Some(dialer) = self.listeners.as_ref().and_then(Listeners::dialer)
+            && let Some(server) = dialer.number_of(address)
+        {
+            return Ok(Box::new(dialer.connect(server).await?));
+        }
+        match &self.source_of {
+            Some(source_of) => Ok(Box::new(transport::connect_from(source_of(client), address).await?)),
+            None => transport::connect(address).await,
+        }
     }
 
     fn is_cut_off(&self, client: u32, address: &str) -> bool {

@@ -26,7 +26,7 @@ pub struct GivenServer {
     /// The port of the proxy, if it is fixed.
     pub(crate) local_port: Option<u16>,
     /// `HOST:PORT`.
-    pub(crate) address: String,
+    pub address: String,
     scheme: String,
     /// The URL's text before its host, up to the `@`.
     login: String,
@@ -127,7 +127,7 @@ impl GivenServer {
 }
 
 /// A URL can have a `=` too.
-fn split_name(entry: &str) -> (&str, &str) {
+pub(crate) fn split_name(entry: &str) -> (&str, &str) {
     let is_head = |head: &str| head.chars().all(|c| c.is_ascii_alphanumeric() || "-_:".contains(c));
     entry.split_once('=').filter(|(head, _)| is_head(head)).unwrap_or(("", entry))
 }

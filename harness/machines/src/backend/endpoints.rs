@@ -41,6 +41,12 @@ pub fn with_proxy(environment: Environment, proxy: Option<Proxy>) -> Environment
     Environment { links: Arc::new(links.clone()), keeper: Box::new(links), ..environment }
 }
 
+/// Returns a node without a process, for a running server among the nodes of another backend.
+#[doc(hidden)]
+pub fn placeholder() -> Arc<dyn Node> {
+    Arc::new(Endpoint)
+}
+
 struct Endpoint;
 
 #[async_trait]

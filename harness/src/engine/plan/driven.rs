@@ -10,7 +10,7 @@ use network::client_number;
 use results::internal::NO_FAULTS;
 use targets::adapter::Adapter;
 use targets::internal::attached::{BARE_PROJECT, bare_project};
-use targets::internal::{GivenServer, GivenServers};
+use targets::internal::{GivenServer, GivenServers, Mix, Role, load_mix};
 use targets::proxy::OutsideClient;
 
 use super::Plan;
@@ -19,6 +19,7 @@ use super::faults::{self, ClusterInfo, FaultTiming};
 use crate::engine::backend::{Backend, BackendKind};
 use crate::engine::compose_overview::is_compose_file;
 use crate::engine::doctor;
+use crate::engine::flags::defaults::backend_kind;
 use crate::engine::flags::{Concurrency, DEFAULT_RATE, RunArgs, rerun};
 use crate::engine::lookup::{PlanError, is_file_name, target_by_name};
 use crate::engine::test_link::TestLink;
@@ -76,6 +77,23 @@ pub(super) fn target(args: &RunArgs) -> Result<Arc<dyn Adapter>, PlanError> {
     }
 }
 
+/// Returns the target of a test that names built-in servers in a list.
+fn mixed_target(mix: &Mix<'_>, args: &RunArgs) -> Result<Arc<dyn Adapter>, PlanError> {
+    if args.workload.is_some() || args.nodes.is_some() {
+        return bad(
+            "a list of servers takes neither `workload` nor `nodes`; remove that option, or write a target file with \
+             a role for each server",
+        );
+    }
+    if !matches!(backend_kind(args), BackendKind::Local | BackendKind::Loopback) {
+        return bad(
+            "built-in servers in a list run on this machine; remove the flag that selects another backend, and name \
+             each running server in the target",
+        );
+    }
+    load_mix(mix).or_else(|error| bad(error.reason))
+}
+
 /// A test that names a built-in server usually needs it as a dependency, and one node is enough for that.
 pub(super) fn default_nodes(args: &RunArgs, target: &dyn Adapter) -> usize {
     let about = target.about();
@@ -92,7 +110,10 @@ fn for_tests(typed: &RunArgs) -> Result<RunArgs, PlanError> {
         return bad("--no-proxy and --dry-run would leave a test without addresses; remove them");
     }
     let mut args = RunArgs { is_driven: true, keep_going: true, fail_on_log_errors: true, ..typed.clone() };
-    if GivenServer::is_meant(&args.target) {
+    if Mix::of(&args.target).is_some() {
+        // The list can have passwords, and its URLs look like paths.
+        GivenServers::NAME.clone_into(&mut args.target);
+    } else if GivenServer::is_meant(&args.target) {
         let servers = std::mem::replace(&mut args.target, GivenServers::NAME.to_owned());
         args.endpoint.splice(..0, servers.split_whitespace().map(str::to_owned));
     } else if args.target == "." || is_compose_file(&args.target) {
@@ -119,7 +140,11 @@ impl Plan {
         is_strict: bool,
     ) -> Result<Self, PlanError> {
         let args = for_tests(typed)?;
-        let mut plan = Plan::build(&args, &rerun::program(), seed, Servers::Contact)?;
+        let target = match Mix::of(&typed.target) {
+            Some(mix) => mixed_target(&mix, &args)?,
+            None => target(&args)?,
+        };
+        let mut plan = Plan::of_target(target, &args, &rerun::program(), seed, Servers::Contact)?;
         if !plan.backend.kind().capabilities().has_sockets() {
             return bad(
                 "a test needs servers with sockets; use real nodes, or `stormglass run` for this target",
@@ -139,7 +164,11 @@ impl Plan {
             local.lone_clients.get_or_insert_default();
             plan.keeping.offer_cache();
         }
-        let outside = OutsideClient::new(client).or_else(|error| {
+        let beyond_sandbox = match plan.backend {
+            Backend::Local(_) => plan.target.given_servers().iter().map(|it| it.address.clone()).collect(),
+            _ => Vec::new(),
+        };
+        let outside = OutsideClient::new(client, beyond_sandbox).or_else(|error| {
             bad(format!("cannot open the ports for the test: {error}; raise `ulimit -n`"))
         })?;
         plan.driven = Some(Arc::new(Driven {
@@ -200,12 +229,7 @@ impl Plan {
             );
         }
         self.check_consent(driven, entry)?;
-        let given = self.target.existing_servers().given();
-        if given.iter().filter(|it| entry.split(['@', '+', '/']).skip(1).any(|name| name == it.name)).count()
-            > 1
-        {
-            return bad("Stormglass is not between running servers; name one of them, or `@all`");
-        }
+        self.check_running_servers(entry)?;
         let args = RunArgs {
             faults: Some(entry.to_owned()),
             when,
@@ -261,6 +285,34 @@ impl Plan {
         let is_announced = announced.flat_map(|it| Entry::parse(it.trim())).any(|it| it.fault == wanted);
         if driven.args.containers.is_shared() && !is_announced {
             return bad(format!("these containers have other users; list `{entry}` in the option `faults`"));
+        }
+        Ok(())
+    }
+
+    /// Only the test's own connections to a running server can get faults.
+    fn check_running_servers(&self, entry: &str) -> Result<(), PlanError> {
+        let places = Vec::from_iter(entry.split(['@', '+', '/', '(', ')']).skip(1));
+        let running = Vec::from_iter(places.iter().filter_map(|name| self.target.given_server(name)));
+        let Some(GivenServer { name, .. }) = running.first() else { return Ok(()) };
+        let roles = self.target.roles();
+        if roles.is_empty() {
+            return match running.iter().any(|other| other.name != *name) {
+                true => bad("Stormglass is not between running servers; name one of them, or `@all`"),
+                false => Ok(()),
+            };
+        }
+        let class = entry.split([':', '=', '@', '(']).next().unwrap_or_default();
+        if ![FaultClass::Partition.name(), FaultClass::Network.name()].contains(&class) {
+            return bad(format!(
+                "Stormglass controls only the connections to the running server `{name}`; use `partition@{name}` or \
+                 `network:reset@{name}`"
+            ));
+        }
+        let is_named = |role: &&Role| places.iter().any(|place| role.name == *place || role.has(place));
+        if roles.iter().filter(is_named).count() > 1 {
+            return bad(format!(
+                "Stormglass is not between the running server `{name}` and other servers; name only `{name}`"
+            ));
         }
         Ok(())
     }

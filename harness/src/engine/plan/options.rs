@@ -139,7 +139,7 @@ impl super::Plan {
     /// Returns the values of the secret options, and the secrets that the environment gives to servers or `templates`.
     pub(crate) fn secrets_with(&self, templates: &[String]) -> Vec<String> {
         let mut all = secrets::given::in_environment(templates);
-        all.extend(self.target.existing_servers().given().iter().filter_map(|server| server.password()));
+        all.extend(self.target.given_servers().iter().filter_map(|server| server.password()));
         all.extend(targets::internal::unsandboxed::password().map(str::to_owned));
         all.retain(|secret| secret.len() >= secrets::MIN_SECRET_BYTES);
         all.extend(self.secrets().into_iter().map(str::to_owned));

@@ -71,8 +71,10 @@ impl Plan {
                 );
             }
         }
+        let given = |node: &NodeAddress| Some(self.target.given_server(&node.name)?.address.clone());
         Some(
             Proxy::of_hosts(hosts.into_iter().collect())
+                .with_servers(cluster.iter().map(|node| given(node).unwrap_or_default()).collect())
                 .with_listeners(str::to_owned)
                 .with_outside_client(self.outside_client()),
         )

@@ -82,7 +82,10 @@ pub(crate) fn execute(
     let own_runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
     let load_runtime = (!plan.backend.kind().has_virtual_time()).then(own_runtime).transpose();
 
-    let Environment { seats, links, keeper, description: _ } = environment;
+    let Environment { mut seats, links, keeper, description: _ } = environment;
+    for seat in seats.iter_mut().filter(|seat| plan.target.given_server(&seat.address.name).is_some()) {
+        seat.node = machines::backend::endpoints::placeholder();
+    }
     let cluster = Arc::new(Cluster::of_adapter(Arc::clone(&plan.target), plan.options.clone(), seats));
     let runner = FaultRunner::new(
         Arc::clone(&cluster),

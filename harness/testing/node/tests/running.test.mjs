@@ -23,9 +23,14 @@ test("running servers are a string, a URL, an array, an object or a function", a
       await first.stop();
       equal(await ask(second), "+PONG");
     });
+    test("a built-in server beside a running one", async (t) => {
+      const storm = await stormglass(t, { db: "redis", stub: url });
+      equal(await storm.url("stub"), "redis://" + await storm.address("stub") + "/3");
+      assert.notEqual(await storm.address("db"), await storm.address("stub"));
+    });
     test("refused", async () => {
       await assert.rejects(start([]), /has no servers/);
       await assert.rejects(start({ db: undefined }), /the server .db. must be a string/);
     });`);
-  await project.passes(6);
+  await project.passes(7);
 });

@@ -20,8 +20,10 @@ SCOPES = ("function", "class", "module", "session")
 STRICT = "stormglass_strict"
 EXAMPLE = '@pytest.mark.stormglass("redis")'
 FIXTURE = re.compile(r"(?<![^\s=])fixture:([^\W\d]\w*)(?!\S)")
+ADDRESS = re.compile(r"\S+:\S+")
+BUILT_IN = re.compile(r"([\w-]+=)?[a-z][a-z0-9-]*")
 KEYWORDS: dict[str, tuple[tuple[type, ...], str]] = {
-    "target": ((str, os.PathLike, list, tuple, Mapping), "a name, a path, or a list or dict of running servers"),
+    "target": ((str, os.PathLike, list, tuple, Mapping), "a name, a path, or a list or dict of servers"),
     "scope": ((str,), "a string"),
     "workload": ((str, os.PathLike), "a name or a path"),
     "nodes": ((int,), "a number"),
@@ -67,7 +69,7 @@ def resolve_fixtures(marker: Marker, request: pytest.FixtureRequest) -> Marker:
     """Replaces each `fixture:NAME` in the target with the address that this fixture returns."""
 
     def address(found: re.Match[str]) -> str:
-        return _server(request.getfixturevalue(found[1]), f"the value of the fixture `{found[1]}`")
+        return _address(request.getfixturevalue(found[1]), f"the value of the fixture `{found[1]}`")
 
     target, *flags = marker.arguments
     return replace(marker, arguments=(FIXTURE.sub(address, target), *flags))
@@ -120,16 +122,24 @@ def _target(given: str | os.PathLike[str] | Sequence[object] | Mapping[str, obje
     if isinstance(given, (str, os.PathLike)):
         return _locate(given, bases)
     if not given:
-        raise StormglassError("the target has no servers; give at least one URL or HOST:PORT")
+        raise StormglassError("the target has no servers; give at least one built-in server, URL or HOST:PORT")
     if isinstance(given, Mapping):
         return " ".join(f"{name}={_server(where, f'the server `{name}`')}" for name, where in given.items())
     return " ".join(_server(where, "each server") for where in given)
 
 
 def _server(where: object, subject: str) -> str:
+    if isinstance(where, str) and BUILT_IN.fullmatch(where):
+        return where
+    return _address(where, subject, other_forms="a built-in server such as `postgres`, fixture:NAME, ")
+
+
+def _address(where: object, subject: str, other_forms: str = "") -> str:
     # The value is not shown, because it can have a password.
-    if not isinstance(where, str) or not re.fullmatch(r"\S+:\S+", where):
-        raise StormglassError(f"{subject} must be a string without spaces: a URL, HOST:PORT or env:VARIABLE")
+    if not isinstance(where, str) or not ADDRESS.fullmatch(where):
+        raise StormglassError(
+            f"{subject} must be a string without spaces: {other_forms}a URL, HOST:PORT or env:VARIABLE"
+        )
     return where
 
 

@@ -8,6 +8,8 @@ REFUSED = {
     '"redis", args=["--no-such-flag"]': "--no-such-flag",
     "[]": "has no servers",
     '{"db": 5432}': "the server `db` must be a string",
+    '{"db": "postgress"}': "the server `db`: unknown target `postgress`",
+    '{"db": "redis"}, nodes=3': "takes neither `workload` nor `nodes`",
     '"rediss"': "rediss",
     '"missing.toml"': "cannot find `missing.toml`; looked for /",
 }

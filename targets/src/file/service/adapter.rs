@@ -18,6 +18,7 @@ use crate::adapter::{About, Adapter, Capabilities, UserPrograms};
 use crate::client_program::ExternalClient;
 use crate::file::validate::placeholder_cluster;
 use crate::types::fault_command::CommandContext;
+use crate::types::given_server::GivenServer;
 use crate::types::unsandboxed::Needs;
 use crate::types::{
     Access, Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, TargetOption, TargetOptions,
@@ -173,13 +174,15 @@ impl Adapter for ServiceTarget {
     }
 
     fn without_sandbox(&self, options: &TargetOptions) -> Needs {
-        let mut all = Needs::default();
+        // A file can start any program of the user's.
+        let mut all = Needs { consent: self.running_servers.is_none(), ..Needs::default() };
         for part in &self.parts {
             let needs = part.adapter.without_sandbox(&self.options_of(part, options).unwrap_or_default());
             all.ports.extend(needs.ports);
+            all.consent |= needs.consent;
             all.obstacle = all.obstacle.or(needs.obstacle).or_else(|| self.role_as_host(part));
         }
-        Needs { consent: true, ..all }
+        all
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
@@ -206,6 +209,10 @@ impl Adapter for ServiceTarget {
 impl Service for ServiceTarget {
     fn roles(&self) -> &[Role] {
         &self.roles
+    }
+
+    fn running_servers(&self) -> &[GivenServer] {
+        self.running_servers.as_deref().unwrap_or_default()
     }
 
     fn access_to_role(

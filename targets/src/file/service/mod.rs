@@ -3,6 +3,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `read`, `order` | the `[role.NAME]` tables, and the order in which the roles start |
+//! | `mix` | the built-in and running servers that a test names without a file |
 //! | `adapter` | the interface to the harness |
 //! | `delegate` | the capabilities that the roles provide |
 //! | `variables` | the addresses that templates and client programs get as `roles` |
@@ -25,6 +26,7 @@
 
 mod adapter;
 mod delegate;
+mod mix;
 mod once;
 mod order;
 mod read;
@@ -39,9 +41,11 @@ use super::restart::Restart;
 use super::{FileTarget, option_error};
 use crate::adapter::Adapter;
 use crate::adapter::service::Role;
+use crate::types::given_server::GivenServer;
 use crate::types::{NodeAddress, OptionError, TargetOptions};
 
 pub(super) use delegate::tune_for_backlogs;
+pub use mix::Mix;
 
 /// The table whose presence makes a file a service.
 pub(super) const TABLE: &str = "role";
@@ -61,6 +65,8 @@ pub(super) struct ServiceTarget {
     /// The roles that have nodes, in the order of the nodes.
     roles: Vec<Role>,
     workloads: Vec<&'static str>,
+    /// Set, even if empty, if a test has named the servers without a file.
+    running_servers: Option<Vec<GivenServer>>,
 }
 
 /// One `[role.NAME]` table.

@@ -94,12 +94,12 @@ impl ServiceTarget {
         let roles = number_nodes(&mut parts, serving)?;
         let (front, workloads) = reader.front(&parts[serving])?;
         let order = order::of(&tables, &names)?;
-        Ok(ServiceTarget { front, parts, serving, order, roles, workloads })
+        Ok(ServiceTarget { front, parts, serving, order, roles, workloads, running_servers: None })
     }
 }
 
 /// Gives each part its positions, and returns the roles in that order.
-fn number_nodes(parts: &mut [Part], serving: usize) -> Result<Vec<Role>, FileError> {
+pub(super) fn number_nodes(parts: &mut [Part], serving: usize) -> Result<Vec<Role>, FileError> {
     let others = (0..parts.len()).filter(|at| *at != serving);
     let mut roles: Vec<Role> = Vec::new();
     let mut next = 0;
@@ -115,7 +115,9 @@ fn number_nodes(parts: &mut [Part], serving: usize) -> Result<Vec<Role>, FileErr
         roles.extend(Some(part.role.clone()).filter(|role| !role.nodes.is_empty()));
     }
     for part in parts.iter() {
-        if let Some(other) = roles.iter().find(|other| other.has(&part.role.name)) {
+        if let Some(other) =
+            roles.iter().find(|other| other.name != part.role.name && other.has(&part.role.name))
+        {
             return Err(part
                 .location
                 .error(format!("this is the name of a node of `{}`; rename the role", other.name)));

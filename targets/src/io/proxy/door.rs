@@ -176,7 +176,8 @@ impl Proxy {
     }
 
     /// Only servers of the run's own may get connections that no client has made.
-    pub(super) fn may_probe_after(&self, error: &io::Error) -> bool {
-        !self.hosts.is_empty() && self.listeners.is_some() && error.kind() == io::ErrorKind::ConnectionRefused
+    pub(super) fn may_probe_after(&self, error: &io::Error, door: &Door) -> bool {
+        let is_own = !self.hosts.is_empty() && !self.servers.contains(&door.behind);
+        is_own && self.listeners.is_some() && error.kind() == io::ErrorKind::ConnectionRefused
     }
 }

@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
 use super::announced::Rewriter;
+use super::dialer::Dialer;
 use super::door::Door;
 use super::port::{self, Filler, Port};
 use super::{Caller, HOST, Link, Proxy, lock};
@@ -49,16 +50,20 @@ pub struct OutsideClient {
     /// A socket stays in the network namespace in which it was created, also if it is bound later.
     sockets: Mutex<Vec<Socket>>,
     filler: Arc<Filler>,
+    dialer: Option<Dialer>,
 }
 
 impl OutsideClient {
-    /// Call this before the sandbox is entered.
+    /// Call this before the sandbox is entered, while the program has one thread. `servers` are the addresses outside
+    /// the sandbox to which the client may connect.
     ///
     /// # Errors
     /// Fails if the process is out of files.
-    pub fn new(number: u32) -> io::Result<Self> {
+    pub fn new(number: u32, servers: Vec<String>) -> io::Result<Self> {
+        // The helper must not inherit the sockets below.
+        let dialer = (!servers.is_empty()).then(|| Dialer::start(servers)).transpose()?;
         let sockets = (0..MAX_OUTSIDE_PORTS).map(|_| port::socket()).collect::<io::Result<_>>()?;
-        Ok(OutsideClient { number, sockets: Mutex::new(sockets), filler: Arc::new(Filler::new()?) })
+        Ok(OutsideClient { number, sockets: Mutex::new(sockets), filler: Arc::new(Filler::new()?), dialer })
     }
 
     fn listen(&self, number: u16) -> io::Result<Port> {
@@ -77,6 +82,10 @@ struct Listening {
 impl Listeners {
     pub(super) fn new(resolve: Resolve) -> Self {
         Listeners { resolve, ports: Mutex::default(), outside: None }
+    }
+
+    pub(super) fn dialer(&self) -> Option<&Dialer> {
+        self.outside.as_ref()?.dialer.as_ref()
     }
 }
 
@@ -155,7 +164,7 @@ impl Route {
     pub(super) async fn carry(self, mut program: TcpStream) {
         if let Err(error) = self.relay(&mut program).await {
             program.reset_on_close();
-            if self.caller.proxy.may_probe_after(&error) {
+            if self.caller.proxy.may_probe_after(&error, &self.door) {
                 tokio::spawn(self.door.follow());
             }
         }

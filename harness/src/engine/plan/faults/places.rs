@@ -22,17 +22,15 @@ impl<'a> Places<'a> {
     /// `spare` has the names after `--spare`.
     pub(super) fn new(cluster: &'a ClusterInfo<'a>, spare: &[String]) -> Result<Self, PlanError> {
         let roles = cluster.target.roles();
-        if let Some(Role { place, name, .. }) = roles.iter().find(|role| is_reserved(&role.name)) {
-            return Err(PlanError::Bad(format!(
-                "{place}: `{name}` has another meaning in --faults; rename the role"
-            )));
-        }
-        if let Some(server) =
-            cluster.target.existing_servers().given().iter().find(|it| is_reserved(&it.name))
-        {
+        if let Some(server) = cluster.target.given_servers().iter().find(|it| is_reserved(&it.name)) {
             return Err(PlanError::Bad(format!(
                 "`{}` has another meaning in faults; rename the server",
                 server.name
+            )));
+        }
+        if let Some(Role { place, name, .. }) = roles.iter().find(|role| is_reserved(&role.name)) {
+            return Err(PlanError::Bad(format!(
+                "{place}: `{name}` has another meaning in --faults; rename the role"
             )));
         }
         let mut places = Places { cluster, roles, spared: Vec::new() };
@@ -118,8 +116,10 @@ impl<'a> Places<'a> {
 
     /// Rewrites a fault on the links of a node if they can only lead to the clients, one of which is the user's test.
     pub(super) fn toward_the_test(&self, entry: &str) -> Option<String> {
-        let has_no_other_links = self.cluster.nodes.len() == 1 || self.cluster.backend().has_proxy();
         let (fault, place) = entry.split_once('@').map_or((entry, None), |(fault, it)| (fault, Some(it)));
+        let is_running = place.is_some_and(|name| self.cluster.target.given_server(name).is_some());
+        let has_no_other_links =
+            is_running || self.cluster.nodes.len() == 1 || self.cluster.backend().has_proxy();
         let is_on_links = match fault.parse().ok()? {
             FaultSpec::OnNodes(spec) => spec.class == FaultClass::Network && spec.files.is_none(),
             other => other == FaultSpec::AnyPartition,
@@ -321,6 +321,9 @@ impl<'a> Places<'a> {
             FaultClass::Failpoint => vec![(of_role(|role| role.has_failpoints), "has failpoints")],
             _ => Vec::new(),
         };
+        if !matches!(class, FaultClass::Partition | FaultClass::Network) {
+            all.push((Box::new(move |node| target.given_server(node).is_none()), "is started by Stormglass"));
+        }
         if super::triggers::selects_primaries(spec) && !matches!(spec, FaultSpec::Partition(_)) {
             all.push((of_role(|role| role.elects_primary), "belongs to a role that elects a primary"));
         }

@@ -43,7 +43,7 @@ impl Session<'_> {
 
     /// An application may know a fixed port without asking, so those of running servers are open from the start.
     pub(in crate::engine::run) async fn open_given(&self) -> Result<(), ExecuteError> {
-        for server in self.plan.target.existing_servers().given() {
+        for server in self.plan.target.given_servers() {
             self.address(&server.name).await.map_err(|refusal| ExecuteError::Unsupported(refusal.0))?;
         }
         Ok(())

@@ -7,6 +7,9 @@ const { fileURLToPath } = require("node:url");
 const { inspect } = require("node:util");
 const { StormglassError } = require("./failure.js");
 
+const ADDRESS = /^\S+:\S+$/;
+const BUILT_IN = /^([\w-]+=)?[a-z][a-z0-9-]*$/;
+
 /** @param {any} value */
 const isPath = (value) => typeof value === "string" || value?.protocol === "file:";
 /** @type {(value: unknown, kind: string) => boolean} `instanceof` fails across the contexts of Jest. */
@@ -30,7 +33,7 @@ const OPTIONS = {
 function validateTarget(target) {
   const isKnown = isPath(target) || ["URL", "Array", "Object"].some((kind) => isA(target, kind));
   if (!target || !isKnown) {
-    throw new StormglassError(`the target must be a name or a path, such as "redis", or running servers, not ${inspect(target)}`);
+    throw new StormglassError(`the target must be a name or a path, such as "redis", or several servers, not ${inspect(target)}`);
   }
 }
 
@@ -78,9 +81,11 @@ function locate(given, testFile) {
 /** @type {(where: unknown, subject: string) => string} */
 function server(where, subject) {
   const text = isA(where, "URL") ? String(where) : where;
-  if (typeof text === "string" && /^\S+:\S+$/.test(text)) return text;
+  if (typeof text === "string" && (ADDRESS.test(text) || BUILT_IN.test(text))) return text;
   // The value is not shown, because it can have a password.
-  throw new StormglassError(`${subject} must be a string without spaces: a URL, HOST:PORT or env:VARIABLE`);
+  throw new StormglassError(
+    `${subject} must be a string without spaces: a built-in server such as "postgres", a URL, HOST:PORT or env:VARIABLE`,
+  );
 }
 
 /** @type {(target: any, testFile: string) => string} */
@@ -91,7 +96,9 @@ function targetArgument(target, testFile) {
   const servers = isA(target, "Object")
     ? Object.entries(target).map(([name, where]) => `${name}=${server(where, `the server \`${name}\``)}`)
     : [target].flat().map((where) => server(where, "each server"));
-  if (servers.length === 0) throw new StormglassError("the target has no servers; give at least one URL or HOST:PORT");
+  if (servers.length === 0) {
+    throw new StormglassError("the target has no servers; give at least one built-in server, URL or HOST:PORT");
+  }
   return servers.join(" ");
 }
 
