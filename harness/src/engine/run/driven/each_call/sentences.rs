@@ -102,7 +102,7 @@ impl Sweep {
             lines.extend(group[0].details());
         }
         if struck > 1 && self.failures.len() == struck {
-            let advice = "every point failed; the rule must allow that the block does nothing. A plain connection stays \
+            let advice = "every point failed; an assertion must allow that the block does nothing. A plain connection stays \
                           broken, so read the result on a second one; a pool must work again by itself";
             lines.push(advice.to_owned());
         }
