@@ -39,6 +39,7 @@ mod recording;
 mod registry;
 mod revisions;
 mod samples;
+mod scenario_blind_spots;
 mod scenario_history;
 mod scenarios;
 mod search_hints;

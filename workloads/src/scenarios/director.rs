@@ -1,22 +1,22 @@
 //! Chooses the next visit. Its state lasts through the phases of a run, so a trial can begin in one and end in the next.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::Event;
 use checkers::internal::scenarios::{
-    Assessment, Ledger, Outline, SPACING, Sending, Step, Terms, TrialKind, pair_name,
+    Assessment, Ledger, Outline, SPACING, Sending, Step, TrialKind, pair_name,
 };
 use rand::Rng;
 
 use super::Scenarios;
 use super::agenda::{self, Agenda, Item, Test};
+use super::conditions::Conditions;
 use super::ending::{Ending, Waits, awaits_retry};
 use super::follow_ups::{Errand, FollowUps};
 use super::holds::{self, Hold};
 use super::lessons;
-use super::nemesis::{Nemesis, Wish};
+use super::nemesis::Wish;
 use super::tasks::{Need, Task, Tasks};
 use super::visit::{Meeting, RETRY_PAUSE, Visit};
 use crate::generator::{Context, Generator, Next, Thread, nanoseconds};
@@ -33,28 +33,6 @@ const RATE_WITH_WORKERS: f64 = 100.0;
 const MIN_REQUESTS: u64 = 40;
 /// Later serial trials can still make an explained trial a suspect, but hardly after this many trials.
 const KEPT_TRIALS: usize = 1000;
-
-/// What a run gives its scenarios.
-pub struct Conditions {
-    /// The fault runner.
-    pub nemesis: Arc<dyn Nemesis>,
-    /// The number of faults that wait for points inside requests. With none, pairs are sent concurrently.
-    pub faults_inside: usize,
-    /// Whether the run injects any fault.
-    pub has_faults: bool,
-    /// Whether a fault changes a clock.
-    pub has_clock_faults: bool,
-    /// The number of nodes that serve clients.
-    pub nodes: u32,
-    /// Requests per second, or 0 for no limit.
-    pub rate: f64,
-    /// How long the service may take to work again.
-    pub recovery_limit: Duration,
-    /// How long it may keep accepted work before it tries that again.
-    pub redelivers_within: Duration,
-    /// Makes `fresh` differ between runs, since a service may keep the objects of an earlier one.
-    pub nonce: u32,
-}
 
 /// The part of a run in which a [`Director`] is the generator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,13 +81,7 @@ pub struct Director {
 impl Director {
     /// Begins with [`Phase::Learning`].
     pub fn new(workload: &Scenarios, conditions: Conditions) -> Self {
-        let terms = Terms {
-            limit_ms: conditions.recovery_limit.saturating_add(conditions.redelivers_within).as_millis()
-                as u64,
-            has_delay: !conditions.redelivers_within.is_zero(),
-            has_faults: conditions.has_faults,
-            has_clock_faults: conditions.has_clock_faults,
-        };
+        let terms = conditions.terms();
         let mut scenarios = workload.selected();
         scenarios.iter_mut().for_each(|scenario| scenario.terms = Some(terms));
         let has_faults_inside = conditions.faults_inside > 0;
@@ -153,7 +125,10 @@ impl Director {
         self.tasks.forgive();
         self.search_end = self.visit_ended.saturating_add(self.waits().long);
         match phase {
-            Phase::Load if self.conditions.faults_inside == 0 => self.plan_holds(),
+            Phase::Load if self.conditions.faults_inside == 0 => {
+                self.plan_holds();
+                self.watch_jobs();
+            }
             Phase::Recovery => self.visit.iter_mut().for_each(|(visit, _)| visit.make_way()),
             Phase::Ending => self.follow_ups.end_load(self.search_end),
             Phase::Learning | Phase::Load => {}
@@ -172,6 +147,15 @@ impl Director {
                 .flat_map(|pair| holds::all(ledger, pair))
             {
                 self.tasks.add(0, scenario, Task::Hold(hold));
+            }
+        }
+    }
+
+    /// Under faults, a look could take an error for the effect of a job.
+    fn watch_jobs(&mut self) {
+        for (scenario, ledger) in self.ledgers.iter().enumerate().filter(|_| !self.conditions.has_faults) {
+            for trial in ledger.all_samples().filter(|trial| ledger.may_show_job_time(trial)) {
+                self.tasks.add(0, scenario, Task::Look(trial.id));
             }
         }
     }
@@ -270,6 +254,16 @@ impl Director {
         visit
     }
 
+    /// A job may take longer than it did alone, so the wait is twice as long, within the recovery limit.
+    fn waiting_trial(&mut self, scenario: usize, order: &[Sending]) -> Visit {
+        let mut visit = self.new_trial(scenario, TrialKind::Serial);
+        let ledger = &self.ledgers[scenario];
+        let needed = ledger.job_time(&order[0].action);
+        visit.act_serially(order, ledger);
+        visit.wait_for_job(needed.saturating_mul(2).min(self.waits().long).max(needed));
+        visit
+    }
+
     /// Returns the visit of a task, if it needs one now.
     fn perform(&mut self, scenario: usize, task: &Task, now: u64) -> Option<Visit> {
         let ledger = &self.ledgers[scenario];
@@ -283,6 +277,8 @@ impl Director {
                 self.tasks.add(ledger.next_sample_at(order), scenario, task.clone());
                 return None;
             }
+            Task::Learn(order, _) if ledger.has_racing_jobs(order) => self.waiting_trial(scenario, order),
+            Task::Wait(order) => self.waiting_trial(scenario, order),
             Task::Learn(order, _) => {
                 let mut visit = self.new_trial(scenario, TrialKind::Serial);
                 visit.common.lists_calls = self.phase == Phase::Learning && order.len() <= 1;
@@ -444,9 +440,17 @@ impl Director {
         }
         // A third look without an action shows which fields count the time or the looks.
         let is_first_sample = ledger.samples(&[]).first().is_some_and(|first| first.id == id);
+        let watches_jobs = self.phase == Phase::Load && !self.conditions.has_faults;
         match trial.kind {
             TrialKind::Idle => drop(ledger.trials.remove(&id)),
             _ if visit.has_given_up => {}
+            TrialKind::Serial if trial.waits_for_job && trial.next_round() == 1 => {
+                let longest = trial.acts.iter().map(|act| ledger.job_time(&act.sending.action)).max();
+                self.tasks.add(now + longest.unwrap_or(SPACING), scenario, Task::Look(id));
+            }
+            TrialKind::Serial if is_sample && watches_jobs && ledger.may_show_job_time(trial) => {
+                self.tasks.add(now + SPACING, scenario, Task::Look(id));
+            }
             TrialKind::Serial if is_sample && trial.next_round() < 2 + u64::from(is_first_sample) => {
                 self.tasks.add(now + SPACING, scenario, Task::Look(id));
             }
@@ -517,7 +521,7 @@ impl Generator for Director {
         loop {
             if let Some((mut visit, task)) = self.visit.take() {
                 if visit.take_pause() {
-                    self.tasks.add(now + SPACING, visit.scenario, Task::Resume(visit.common.trial));
+                    self.tasks.add(now + visit.pause, visit.scenario, Task::Resume(visit.common.trial));
                     self.paused.insert(visit.common.trial, (visit, task));
                     continue;
                 }

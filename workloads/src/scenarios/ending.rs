@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::scenarios::{Assessment, Fate, Ledger, MAX_SENDINGS, Trial, TrialKind};
+use checkers::internal::scenarios::{
+    Assessment, Fate, Ledger, MAX_SENDINGS, SPACING, Sending, Trial, TrialKind,
+};
 
 use super::tasks::{Need, Task, Tasks};
 
@@ -13,6 +15,8 @@ const MAX_ALIKE: u32 = 3;
 /// The first control that differs makes the others needless, so they come in batches.
 const BATCH: u64 = 200;
 const MAX_BATCHES: u32 = 100;
+/// An order gets trials that wait for a job this often. They can fail, or the job can turn out to be slower.
+const MAX_WAITING_PASSES: u32 = 5;
 
 /// In ns.
 #[derive(Clone, Copy, Default)]
@@ -39,6 +43,8 @@ pub(super) struct Ending {
     was_last: bool,
     /// Whether the trials without a doubt have had their look for late effects.
     has_looked_at_all: bool,
+    /// For each order, the number of times that it has planned trials that wait for a job.
+    waiting_passes: BTreeMap<Vec<Sending>, u32>,
 }
 
 /// Returns whether an interrupted request has not succeeded yet, and may be sent again.
@@ -110,13 +116,16 @@ impl Ending {
         now: u64,
     ) {
         let mut watched = self.watched.iter().filter_map(|id| ledger.trials.get(id));
-        let samples = ledger.all_samples().count();
+        let samples = ledger.all_samples().chain(ledger.waiting_trials()).count();
         let has_new_sample = std::mem::replace(&mut self.samples, samples) != samples;
         if !self.has_begun || has_new_sample || watched.any(|trial| ledger.is_changing(trial)) {
             self.renew(now);
         }
         if !std::mem::replace(&mut self.has_begun, true) {
             return first_tasks(ledger).into_iter().for_each(|task| tasks.add(now, scenario, task));
+        }
+        if self.plan_waits(scenario, ledger, tasks, now) {
+            return self.renew(now);
         }
         let suspects = suspects(ledger);
         let mut orders = BTreeMap::new();
@@ -128,6 +137,7 @@ impl Ending {
         let is_in_doubt = !doubtful.is_empty() || may_be_behind(ledger);
         if may_be_behind(ledger) || ledger.may_be_late() {
             doubtful.extend(ledger.all_samples().filter(|sample| !sample.has_read()).map(|sample| sample.id));
+            doubtful.extend(ledger.waiting_trials().map(|trial| trial.id));
         }
         orders.retain(|order, need| tasks.wants(scenario, ledger, order, *need));
         let mut work = Vec::from_iter(orders.into_iter().map(|(order, need)| Task::Learn(order, need)));
@@ -168,6 +178,25 @@ impl Ending {
             tasks.add(time, scenario, if self.was_last { Task::LastLook(id) } else { Task::Look(id) });
             self.watched.insert(id);
         }
+    }
+
+    /// Plans the missing trials that wait for a job, and returns whether there are any. They come only now, since
+    /// the load has shown how long a job takes, and no fault can lose one during the wait.
+    fn plan_waits(&mut self, scenario: usize, ledger: &Ledger, tasks: &mut Tasks, now: u64) -> bool {
+        let mut has_planned = false;
+        for (order, count) in ledger.missing_waits() {
+            let passes = self.waiting_passes.entry(order.clone()).or_default();
+            if *passes >= MAX_WAITING_PASSES {
+                continue;
+            }
+            *passes += 1;
+            has_planned = true;
+            // Their distance shows which fields are times, even if the first starts late.
+            for earlier in 0..count as u64 {
+                tasks.add(now + earlier * SPACING * 3 / 2, scenario, Task::Wait(order.clone()));
+            }
+        }
+        has_planned
     }
 
     fn renew(&mut self, now: u64) {

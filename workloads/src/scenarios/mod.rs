@@ -13,9 +13,11 @@
 //! | `lessons` | the serial trials before the load |
 //! | `follow_ups` | the further requests to an object that does not work |
 //! | `ending` | the wait before a suspect counts |
+//! | `conditions` | what the run gives the workload |
 //! | `nemesis` | what the workload asks of the fault runner |
 
 mod agenda;
+mod conditions;
 mod director;
 mod ending;
 mod follow_ups;
@@ -33,7 +35,8 @@ use crate::generator::{Generator, GeneratorExt, nothing};
 use crate::nearest::did_you_mean;
 use crate::operation::Operation;
 use crate::workload::{Setting, Workload, WorkloadOptions};
-pub use director::{Conditions, Director, Phase};
+pub use conditions::Conditions;
+pub use director::{Director, Phase};
 pub use nemesis::{Nemesis, Wish};
 
 /// The option that selects scenarios, requests or pairs.

@@ -22,6 +22,8 @@ pub(super) enum Need {
 #[derive(Clone)]
 pub(super) enum Task {
     Learn(Vec<Sending>, Need),
+    /// Sends two actions serially, with a wait for the job of the first.
+    Wait(Vec<Sending>),
     Look(u64),
     LastLook(u64),
     /// Sends an interrupted request again, and looks.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use checkers::Event;
 use checkers::internal::scenarios::{
-    DO, Exchange, Fate, LOOK, Ledger, Point, SETUP, Sending, Step, Trial, TrialKind,
+    DO, Exchange, Fate, LOOK, Ledger, Point, SETUP, SPACING, Sending, Step, Trial, TrialKind,
 };
 use rand::Rng;
 
@@ -68,6 +68,8 @@ pub(super) struct Visit {
     /// The number of requests so far.
     pub(super) sent: u64,
     pub(super) has_given_up: bool,
+    /// In ns: the length of each of its pauses.
+    pub(super) pause: u64,
     planned: VecDeque<Planned>,
     in_flight: Vec<InFlight>,
     /// Until when the service is not to be asked.
@@ -88,6 +90,7 @@ impl Visit {
             patience_with_limits: 0,
             sent: 0,
             has_given_up: false,
+            pause: SPACING,
             planned: VecDeque::new(),
             in_flight: Vec::new(),
             not_before: 0,
@@ -180,6 +183,16 @@ impl Visit {
             .iter_mut()
             .filter(|planned| planned.f == DO)
             .for_each(|planned| planned.cue = Cue::Later);
+    }
+
+    /// Puts a pause of this many ns before the action that was planned last.
+    pub(super) fn wait_for_job(&mut self, pause: u64) {
+        self.pause = pause;
+        self.common.waits_for_job = true;
+        self.planned.iter_mut().for_each(|planned| planned.step.waits_for_job = true);
+        if let Some(last) = self.planned.back_mut() {
+            last.cue = Cue::Later;
+        }
     }
 
     pub(super) fn first_step(&mut self) -> Option<&mut Step> {

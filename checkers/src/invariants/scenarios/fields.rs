@@ -30,6 +30,8 @@ const SERIAL_WORDS: [&str; 12] = [
 ];
 /// The first words of those that only show how far a sequence has come.
 const MARK_WORDS: [&str; 6] = ["last", "latest", "max", "next", "current", "high"];
+/// The words in the names of fields that change with every write. A fix with optimistic locking changes them too.
+const VERSION_WORDS: [&str; 3] = ["version", "revision", "etag"];
 /// The years 2017 to 2065, in seconds.
 const RECENT: std::ops::Range<f64> = 1.5e9..3e9;
 /// Ids of this length are never equal by chance.
@@ -110,7 +112,7 @@ fn is_generated_key(key: &Value, fresh: &str) -> bool {
     digits > 0 && digits == key.len() || digits > 3 && !key.to_ascii_lowercase().contains(fresh)
 }
 
-fn digits(text: &str) -> usize {
+pub(super) fn digits(text: &str) -> usize {
     text.bytes().filter(u8::is_ascii_digit).count()
 }
 
@@ -170,6 +172,30 @@ pub(super) fn unwrapped(text: &str) -> &str {
     text.strip_prefix("/Date(").and_then(|rest| rest.split(['+', '-', ')']).next()).unwrap_or(text)
 }
 
+/// Adds the separators to a time in the basic format of ISO 8601, such as `20280229T132522Z`.
+pub(super) fn with_separators(text: &str) -> Option<String> {
+    let (date, time) = text.split_once('T')?;
+    let length = time.bytes().take_while(u8::is_ascii_digit).count();
+    let (clock, rest) = time.split_at(length);
+    let is_date = date.len() == 8 && digits(date) == 8 && date.starts_with('2');
+    // An id may only begin with a time.
+    let ends_in_zone = rest.chars().all(|c| c.is_ascii_digit() || ".,:+-Z".contains(c))
+        && !rest.trim_end_matches('Z').contains('Z')
+        && rest.find(['+', '-']).is_none_or(|at| matches!(digits(&rest[at..]), 2 | 4));
+    if !is_date || !matches!(length, 4 | 6) || !ends_in_zone {
+        return None;
+    }
+    Some(format!(
+        "{}-{}-{}T{}:{}:{:0>2}{rest}",
+        &date[..4],
+        &date[4..6],
+        &date[6..],
+        &clock[..2],
+        &clock[2..4],
+        &clock[4..]
+    ))
+}
+
 pub(super) fn is_time(value: &Value) -> bool {
     let is_recent = |number: f64| [1.0, 1e3, 1e6, 1e9].iter().any(|unit| RECENT.contains(&(number / unit)));
     match value {
@@ -178,7 +204,8 @@ pub(super) fn is_time(value: &Value) -> bool {
         Value::Str(text) if text.len() < 64 => {
             let pattern = text.replace(|c: char| c.is_ascii_digit(), "0");
             let is_number = unwrapped(text).trim_matches('"').parse().is_ok_and(is_recent);
-            is_number || pattern.contains("00:00") || pattern.contains("0000-00-00") || text.ends_with(" ago")
+            let has_separators = pattern.contains("00:00") || pattern.contains("0000-00-00");
+            is_number || has_separators || text.ends_with(" ago") || with_separators(text).is_some()
         }
         _ => false,
     }
@@ -205,6 +232,11 @@ fn last_word(path: &str) -> String {
 
 pub(super) fn names_id(path: &str) -> bool {
     ID_WORDS.contains(&last_word(path).as_str())
+}
+
+pub(super) fn names_version(path: &str) -> bool {
+    let name = last_name(path).to_ascii_lowercase();
+    VERSION_WORDS.iter().any(|word| name.contains(word))
 }
 
 /// Returns a name for the sequence from which a field takes its serial numbers, if it has any.

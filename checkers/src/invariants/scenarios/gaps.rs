@@ -11,7 +11,7 @@ const MAX_NAMED: usize = 6;
 /// In seconds. A time that is compared more loosely is listed as not compared.
 const MAX_TOLERANCE: i64 = 120;
 
-fn named(fields: &[&str]) -> String {
+pub(super) fn named(fields: &[&str]) -> String {
     match fields.split_at_checked(MAX_NAMED) {
         Some((first, more @ [_, ..])) => format!("{} and {} more", first.join(", "), more.len()),
         _ => fields.join(", "),
@@ -66,7 +66,7 @@ impl Ledger {
         masked.chain(&self.scenario.ignore).map(String::as_str).collect()
     }
 
-    fn is_of_look(&self, path: &str) -> bool {
+    pub(super) fn is_of_look(&self, path: &str) -> bool {
         self.scenario.is_look(first_name(path))
     }
 
@@ -125,6 +125,8 @@ impl Ledger {
                 ));
             }
         }
+        gaps.extend(self.gaps_of_moved_fields());
+        gaps.extend(self.jobs.question.clone());
         let noise = self.noise().unwrap_or_default();
         let mut unsteady = self.unsteady_fields();
         unsteady.extend(noise.iter().map(String::as_str));

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::jobs::Jobs;
 use super::masks::Masks;
 use super::outline::{Scenario, Sending};
 use super::point::Call;
@@ -14,9 +15,6 @@ use super::trial::{Exchange, Fate, Round, Trial};
 pub const SPACING: u64 = 1_100_000_000;
 /// Further serial trials of one order are not used.
 pub const MAX_SAMPLES: usize = 16;
-
-/// The status of a request whose effect is still to come.
-const ACCEPTED: u16 = 202;
 
 /// How often a pair was sent.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,6 +42,7 @@ pub struct Ledger {
     /// The numbers of the serial trials that count, by their actions.
     pub(super) serial: BTreeMap<Vec<Sending>, Vec<u64>>,
     pub(super) masks: Masks,
+    pub(super) jobs: Jobs,
     /// The last setup or look that has kept a trial from its end.
     pub(super) obstacle: Option<String>,
     /// By the name of the pair.
@@ -67,7 +66,7 @@ impl Ledger {
             {
                 exchange.fate = Fate::Refused;
             }
-            self.defers_work |= exchange.answer.status == ACCEPTED;
+            self.defers_work |= exchange.defers_work();
         } else {
             have_fates_changed = self.refusals.note_other(&exchange);
         }
@@ -81,6 +80,7 @@ impl Ledger {
             id: step.trial,
             kind: step.kind,
             is_control: step.is_control,
+            waits_for_job: step.waits_for_job,
             fresh: step.fresh.clone(),
             began: exchange.began,
             ..Trial::default()
@@ -107,6 +107,7 @@ impl Ledger {
             trial.acts.iter_mut().chain(&mut trial.probes).for_each(|act| self.refusals.label(act));
         }
         self.serial.clear();
+        self.jobs.waited.clear();
         for id in Vec::from_iter(self.trials.keys().copied()) {
             self.enter_sample(id);
         }
@@ -115,7 +116,8 @@ impl Ledger {
     fn enter_sample(&mut self, id: u64) {
         let trial = &self.trials[&id];
         if trial.kind == TrialKind::Serial && !trial.is_control && !trial.is_spoiled() {
-            let known = self.serial.entry(trial.order()).or_default();
+            let orders = if trial.waits_for_job { &mut self.jobs.waited } else { &mut self.serial };
+            let known = orders.entry(trial.order()).or_default();
             if !known.contains(&trial.id) && known.len() < MAX_SAMPLES {
                 known.push(trial.id);
             }
@@ -128,12 +130,15 @@ impl Ledger {
         if !std::mem::take(&mut self.has_news) {
             return;
         }
-        let mut groups = BTreeMap::<_, Vec<&Trial>>::new();
-        // What a cache shows after a read depends on the moment.
-        for trial in self.all_samples().filter(|trial| !trial.has_read()) {
-            groups.entry((trial.order(), trial.fates())).or_default().push(trial);
+        self.jobs.raced.clear();
+        self.masks = self.masks_of(&Vec::from_iter(self.all_samples()));
+        if self.defers_work {
+            self.learn_jobs();
         }
-        self.masks = Masks::learn(&Vec::from_iter(groups.into_values()), &self.scenario);
+        // Those orders now have other samples.
+        if !self.jobs.raced.is_empty() {
+            self.masks = self.masks_of(&Vec::from_iter(self.all_samples()));
+        }
         let masks = self.masks.with_unsteady_shown();
         let has_changed = |trial: &Trial| {
             let first = trial.outcomes().first().map(|round| round.state()).unwrap_or_default();
@@ -143,6 +148,15 @@ impl Ledger {
         let is_late = self.all_samples().filter(|trial| !trial.has_read()).any(has_changed);
         self.is_late = is_late;
         self.cached = self.cached_looks();
+    }
+
+    pub(super) fn masks_of(&self, samples: &[&Trial]) -> Masks {
+        let mut groups = BTreeMap::<_, Vec<&Trial>>::new();
+        // What a cache shows after a read depends on the moment.
+        for &trial in samples.iter().filter(|trial| !trial.has_read()) {
+            groups.entry((trial.order(), trial.fates())).or_default().push(trial);
+        }
+        Masks::learn(&Vec::from_iter(groups.into_values()), &self.scenario)
     }
 
     /// Returns whether a pass must wait for late effects. The fix of a named pair may only have deferred its damage.
@@ -156,11 +170,14 @@ impl Ledger {
 
     /// Returns the serial trials that count.
     pub fn all_samples(&self) -> impl Iterator<Item = &Trial> {
-        self.serial.values().flatten().filter_map(|id| self.trials.get(id))
+        self.serial.keys().flat_map(|order| self.samples(order))
     }
 
     /// Returns those with these actions, the oldest first.
     pub fn samples(&self, order: &[Sending]) -> Vec<&Trial> {
+        if self.has_racing_jobs(order) {
+            return self.waiting_samples(order);
+        }
         self.serial.get(order).into_iter().flatten().filter_map(|id| self.trials.get(id)).collect()
     }
 

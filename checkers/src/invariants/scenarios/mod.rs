@@ -10,6 +10,7 @@
 //! | `fields`, `masks`, `times`, `state` | what is compared: states without their ids, and with relative times |
 //! | `assess`, `answers`, `controls`, `finding` | **start here**: the rules, and their results |
 //! | `refusals`, `reads`, `traces` | the differences that need no defect |
+//! | `jobs`, `moved` | the races that serial trials or masks would hide |
 //! | `stuck`, `dropped` | the rules for requests that get no answer |
 //! | `case`, `sentences`, `gaps`, `coverage` | what a result says |
 //! | `serial` | what a fix must keep |
@@ -23,8 +24,10 @@ mod dropped;
 mod fields;
 pub(crate) mod finding;
 mod gaps;
+mod jobs;
 pub(crate) mod ledger;
 mod masks;
+mod moved;
 pub(crate) mod outline;
 pub(crate) mod point;
 mod reads;
@@ -211,6 +214,12 @@ impl Found {
         if ledger.may_be_late() && !tried.is_empty() && !ledger.trials.values().any(Trial::has_last_look) {
             self.unseen =
                 Some(format!("the run ended before the late effects of `{}`", ledger.scenario.name));
+        }
+        if let Some(order) = ledger.missing_waits().keys().next() {
+            self.unseen = Some(format!(
+                "too few serial trials of `{}` have waited for the job of `{}`",
+                ledger.scenario.name, order[0].action
+            ));
         }
         self.add_unanswered(ledger, &tried);
         self.unseen = ledger.late_exits().or(self.unseen.take());

@@ -53,6 +53,8 @@ pub struct Terms {
     pub has_faults: bool,
     /// Whether a fault changes a clock, so that times cannot be compared.
     pub has_clock_faults: bool,
+    /// The rules by which the run is judged, so that a stored one keeps its verdict. It is 0 in version 0.6.
+    pub edition: u64,
 }
 
 /// One request of a scenario.
@@ -136,6 +138,10 @@ impl Scenario {
         }
     }
 
+    pub(super) fn has_edition(&self, least: u64) -> bool {
+        self.terms.is_some_and(|terms| terms.edition >= least)
+    }
+
     /// Returns the action or the look with this name.
     pub fn request(&self, name: &str) -> Option<&Request> {
         self.actions.iter().chain(&self.spare_actions).chain(&self.looks).find(|request| request.name == name)
@@ -168,12 +174,16 @@ impl Scenario {
 }
 
 impl Terms {
+    /// The edition of new runs. From 1, some trials wait for jobs, and a masked field that an action moves is a gap.
+    pub const EDITION: u64 = 1;
+
     fn read(value: &Value) -> Option<Self> {
         Some(Terms {
             limit_ms: number(&value["limit_ms"])?,
             has_delay: value["has_delay"] == true,
             has_faults: value["has_faults"] == true,
             has_clock_faults: value["has_clock_faults"] == true,
+            edition: number(&value["edition"]).unwrap_or(0),
         })
     }
 }

@@ -12,8 +12,9 @@ type Wording = (u16, String);
 
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
-    /// What the last action of each serial order has got, with `None` for a conclusive answer.
-    seen: BTreeMap<Vec<Sending>, BTreeSet<Option<Wording>>>,
+    /// What the last action of each serial order has got, with `None` for a conclusive answer. It can get another after
+    /// a wait for a job, so each order comes with whether it has waited.
+    seen: BTreeMap<(Vec<Sending>, bool), BTreeSet<Option<Wording>>>,
     /// Those that also come on new objects, so that the run's own load has caused them.
     of_load: BTreeSet<Wording>,
     own: BTreeSet<Wording>,
@@ -37,7 +38,8 @@ impl Refusals {
         let mut order = Vec::new();
         for act in trial.acts.iter().take_while(|act| act.is_answered() || act.answer.is_inconclusive) {
             order.push(act.sending.clone());
-            let answers = self.seen.entry(order.clone()).or_default();
+            let has_waited = trial.waits_for_job && order.len() > 1;
+            let answers = self.seen.entry((order.clone(), has_waited)).or_default();
             answers.insert(wording(act));
             if order.len() == 1 && answers.contains(&None) {
                 self.of_load.extend(answers.iter().flatten().cloned());

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
-use super::fields::{at, can_vary, is_id, is_time, last_name, looks_generated};
+use super::fields::{at, can_vary, is_id, is_time, last_name, looks_generated, names_version};
 use super::ledger::Ledger;
 use super::outline::Sending;
 use super::times::{Clock, Moment, seconds};
@@ -15,14 +15,16 @@ use crate::record::value::Value;
 pub type SerialOutcomes = BTreeMap<String, BTreeMap<String, String>>;
 
 const ANSWERS: &str = "answers";
-/// A fix with optimistic locking changes these.
-const VERSIONS: [&str; 3] = ["version", "revision", "etag"];
 const MAX_FIELDS: usize = 12;
 
 fn name(order: &[Sending]) -> String {
     let word =
         |it: &Sending| if it.who > 1 { format!("{} {}", it.action, it.who) } else { it.action.clone() };
     if order.is_empty() { "no action".to_owned() } else { Vec::from_iter(order.iter().map(word)).join(", ") }
+}
+
+fn answers(trial: &Trial) -> String {
+    Vec::from_iter(trial.acts.iter().map(Exchange::outcome)).join(", ")
 }
 
 impl Ledger {
@@ -51,10 +53,19 @@ impl Ledger {
     /// Returns the outcomes of the same orders and fields as in `earlier`. An order without a trial is left out.
     pub fn outcomes_like(&self, earlier: &SerialOutcomes) -> SerialOutcomes {
         let orders = self.serial.keys().filter(|order| earlier.contains_key(&name(order)));
-        self.outcomes(
-            &self.longest_watched(orders.collect()),
-            &cold::set(earlier.values().flat_map(BTreeMap::keys)),
-        )
+        let mut samples = self.longest_watched(orders.collect());
+        // The outcomes of jobs that have raced are those of trials that have waited.
+        for sample in &mut samples {
+            let order = sample.order();
+            let expected = earlier.get(&name(&order)).and_then(|outcome| outcome.get(ANSWERS));
+            let fits = |trial: &&Trial| Some(&answers(trial)) == expected;
+            if !fits(sample)
+                && let Some(waiting) = self.waiting_samples(&order).into_iter().find(fits)
+            {
+                *sample = waiting;
+            }
+        }
+        self.outcomes(&samples, &cold::set(earlier.values().flat_map(BTreeMap::keys)))
     }
 
     /// Returns for each order the trial that is likeliest to show its late effects.
@@ -69,8 +80,7 @@ impl Ledger {
     fn changed_fields(&self, samples: &[&Trial]) -> BTreeSet<String> {
         let states = Vec::from_iter(samples.iter().map(|sample| self.last_state(sample)));
         let mut changed = cold::set(states.iter().flat_map(|state| state.differences(&states[0])));
-        changed
-            .retain(|path| !VERSIONS.iter().any(|word| last_name(path).to_ascii_lowercase().contains(word)));
+        changed.retain(|path| !names_version(path));
         changed
     }
 
@@ -96,10 +106,7 @@ impl Ledger {
                 outcome.insert((*path).clone(), text);
             }
             if !sample.acts.is_empty() {
-                outcome.insert(
-                    ANSWERS.to_owned(),
-                    Vec::from_iter(sample.acts.iter().map(Exchange::outcome)).join(", "),
-                );
+                outcome.insert(ANSWERS.to_owned(), answers(sample));
             }
         }
         outcomes

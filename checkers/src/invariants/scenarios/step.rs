@@ -52,6 +52,8 @@ pub struct Step {
     pub is_last: bool,
     /// Whether the two requests of a race are sent serially, or a serial trial only shows that new objects work.
     pub is_control: bool,
+    /// Whether the second action of a serial trial waits for the job of the first.
+    pub waits_for_job: bool,
     /// Whether the answer is to list the calls that the service makes meanwhile.
     pub lists_calls: bool,
     /// Where the request is held in a race, or else gets its fault.
@@ -122,6 +124,7 @@ impl Step {
             round: number(&value["round"]).unwrap_or(0),
             is_last: value["is_last"] == true,
             is_control: value["is_control"] == true,
+            waits_for_job: value["waits_for_job"] == true,
             lists_calls: value["lists_calls"] == true,
             point: value.get("point").map(Point::read),
             outline: value.get("outline").map(Outline::read),

@@ -1,6 +1,6 @@
 //! Compares the times of two trials by their distance from each trial's start. All numbers are in seconds.
 
-use super::fields::{is_time, unwrapped};
+use super::fields::{is_time, unwrapped, with_separators};
 use crate::record::value::Value;
 
 const MONTHS: [&str; 12] =
@@ -79,6 +79,8 @@ pub(super) fn seconds(value: &Value) -> Option<i64> {
 }
 
 fn of_date(text: &str) -> Option<i64> {
+    let separated = with_separators(text);
+    let text = separated.as_deref().unwrap_or(text);
     let zone_at = text.rfind(['+', '-']).filter(|at| text[..*at].contains(':'));
     let (local, zone) = text.split_at(zone_at.unwrap_or(text.len()));
     let words = local.split(|c: char| !c.is_ascii_digit()).filter(|word| !word.is_empty());
@@ -124,6 +126,9 @@ mod tests {
             "2028-02-29 05:30+05:30",
             "2028-02-28 21:00:00-03",
             "Tue, 29 Feb 2028 00:00:00 GMT",
+            "20280229T000000Z",
+            "20280229T000000.123",
+            "20280229T0530+0530",
             "1835395200123",
             "/Date(1835395200123+0100)/",
             "02/29/2028 00:00:00",
@@ -133,14 +138,16 @@ mod tests {
         ] {
             assert_eq!(seconds(&text.into()), Some(1_835_395_200), "{text}");
         }
-        assert_eq!(seconds(&"12:30:00".into()), None);
+        for text in ["12:30:00", "20280229T000000Z-7", "20280229T000000-000123", "20280229T000000-ab"] {
+            assert_eq!(seconds(&text.into()), None, "{text}");
+        }
     }
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(92), failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn any_text_gives_a_bounded_time_or_none(text in r"(2028-02-29|Feb|00:00|9{1,20}|[-+: Té]){0,8}") {
+        fn any_text_gives_a_bounded_time_or_none(text in r"(2028-02-29|20280229T|1230|Feb|00:00|9{1,20}|[-+: Té]){0,8}") {
             prop_assert!(seconds(&text.into()).is_none_or(|it| it.abs() < 1 << 42));
         }
     }

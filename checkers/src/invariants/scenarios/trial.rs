@@ -9,6 +9,8 @@ use super::step::{Answer, DO, LOOK, Step, TrialKind, map};
 use crate::record::event::{Event, EventType};
 use crate::record::value::Value;
 
+/// The status of a request whose effect is still to come.
+const ACCEPTED: u16 = 202;
 pub(super) const TOO_MANY_REQUESTS: u16 = 429;
 /// The statuses of an object that is already deleted.
 pub(super) const GONE: [u16; 2] = [404, 410];
@@ -91,6 +93,10 @@ impl Exchange {
         self.fate == Fate::Unsent && self.answer.status == TOO_MANY_REQUESTS
     }
 
+    pub(super) fn defers_work(&self) -> bool {
+        self.answer.status == ACCEPTED
+    }
+
     pub(super) fn is_sure_success(&self) -> bool {
         self.fate == Fate::Accepted && !self.answer.may_be_refusal && !self.is_read
     }
@@ -163,6 +169,8 @@ pub struct Trial {
     pub kind: TrialKind,
     /// See [`Step::is_control`].
     pub is_control: bool,
+    /// See [`Step::waits_for_job`].
+    pub waits_for_job: bool,
     /// The variable `fresh`.
     pub fresh: String,
     /// In the order in which they were sent.

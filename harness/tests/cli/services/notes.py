@@ -18,6 +18,14 @@ SEATS = collections.Counter()
 LOCK = threading.Condition()
 
 
+def take_later(seat):
+    """A job that takes longer than the pause between two looks."""
+    is_free = not SEATS[seat]
+    time.sleep(2)
+    with LOCK:
+        SEATS[seat] += is_free if MODE == "racy-jobs" else not SEATS[seat]
+
+
 class Notes(BaseHTTPRequestHandler):
     def answer(self, status, value, headers=()):
         body = json.dumps(value).encode()
@@ -33,6 +41,9 @@ class Notes(BaseHTTPRequestHandler):
         if self.path.startswith("/notes/"):
             NOTES.append(int(self.path[7:]))
             return self.answer(201, None)
+        if MODE in ("racy-jobs", "locked-jobs"):
+            threading.Thread(target=take_later, args=[self.path], daemon=True).start()
+            return self.answer(202, None)
         if MODE == "form":
             if LOCK.acquire(blocking=False):
                 time.sleep(0.05)

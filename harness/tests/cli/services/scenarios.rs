@@ -168,6 +168,20 @@ fn a_lock_behind_a_usual_refusal_shows_in_another_action() {
 }
 
 #[test]
+fn live_jobs_behind_a_202_must_not_take_one_seat_twice() {
+    let Some(dir) = project(SEAT) else { return };
+    let line = "notes.toml --recovery-limit 8s --opt tries=4 --opt mode=racy-jobs";
+    assert_says(&run(&dir, line).with_code(1), "seat was 2");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn jobs_that_take_a_seat_under_a_lock_pass() {
+    let Some(dir) = project(SEAT) else { return };
+    run(&dir, "notes.toml --recovery-limit 8s --opt tries=4 --opt mode=locked-jobs").with_code(0);
+}
+
+#[test]
 fn live_a_script_has_no_credential() {
     let client = "headers.Authorization = 'Bearer sesame-a'
         once = { post = '/seats/user', json.hint = 'sesame-b', anonymous = true }
