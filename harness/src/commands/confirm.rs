@@ -18,7 +18,7 @@ use crate::commands::cli::ConfirmArgs;
 use crate::drivers::failure_search::pool::{self, Order};
 use crate::drivers::failure_search::sample::{Sample, Sampler, store_simulated};
 use crate::drivers::failure_search::scenario::Scenario;
-use crate::drivers::failure_search::serial::{Baseline, Change};
+use crate::drivers::failure_search::serial::{Baseline, Change, has_refusal};
 use crate::drivers::failure_search::shrink::case::{CASE, ORIGINAL, serial_lines};
 use crate::drivers::failure_search::shrink::origin::Origin;
 use crate::drivers::suite::Suite;
@@ -43,6 +43,9 @@ const REMOVED_OPERATION: &str = "if the fix has removed the file operation or th
 
 const NO_BASELINE: &str = "this case has neither `serial` lines nor its stored run, so a fix that changes what \
     the requests do serially can pass.";
+
+const AFTER_REFUSAL: &str = "whether a refused request releases what it holds, such as a lock. The serial trials \
+    would have that leak too; check that the object still works after a refusal.";
 
 type AnyError = Box<dyn std::error::Error>;
 /// The first word of the answer for a case, and its text.
@@ -111,6 +114,9 @@ pub fn confirm(args: &ConfirmArgs) -> Exit {
         return Exit::Unknown;
     }
     answers.iter().for_each(|(verdict, text)| say(verdict, text));
+    if cases.iter().any(|Rated { serial, .. }| has_refusal(serial)) {
+        say("not tested", AFTER_REFUSAL);
+    }
     // The case of a scenario has fewer requests, but their timing is not shrunk.
     let has_scenarios = |case: &Case| {
         Scenario::parse(&case.run).is_ok_and(|run| run.plan().is_ok_and(|plan| plan.scenarios.is_some()))

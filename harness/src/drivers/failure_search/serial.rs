@@ -16,6 +16,13 @@ pub(crate) fn of_case(history: &History, case: &Case) -> SerialOutcomes {
     ledger_of(history, &case.subject).map(|ledger| ledger.outcomes_of(case)).unwrap_or_default()
 }
 
+/// Returns whether a request is refused in one of the serial orders.
+pub(crate) fn has_refusal(outcomes: &SerialOutcomes) -> bool {
+    let lists = outcomes.values().filter_map(|outcome| outcome.get("answers"));
+    let is_success = |answer: &str| answer == "ok" || answer.parse::<u16>().is_ok_and(|status| status < 400);
+    lists.flat_map(|answers| answers.split(", ")).any(|answer| !is_success(answer))
+}
+
 /// What a fix must keep.
 pub(crate) struct Baseline {
     subject: String,

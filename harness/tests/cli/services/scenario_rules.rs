@@ -126,5 +126,5 @@ fn live_confirm_needs_the_serial_outcomes_of_its_case() {
     assert_says(&refused, "answers changed from 200, 409 to 200, 401");
     assert_says(&refused, accepting);
     dir.file("case.toml", &format!("{case}{accepting}"));
-    execute(&dir, confirm).with_code(0);
+    assert_says(&execute(&dir, confirm).with_code(0), "not tested: whether a refused request");
 }
