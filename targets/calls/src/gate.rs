@@ -63,7 +63,13 @@ impl Gate {
         self.state().error = error;
     }
 
-    /// Returns what the decision gives the caller before its connection ends.
+    /// Returns whether the decision takes only the held request, which is one whole message, and answers it.
+    pub fn keeps_connection(&self) -> bool {
+        let state = self.state();
+        state.fate == Some(Fate::Error) && state.error.is_some_and(ErrorAnswer::keeps_connection)
+    }
+
+    /// Returns what the decision gives the caller in place of an answer.
     pub fn answer(&self) -> Option<Vec<u8>> {
         let state = self.state();
         match state.fate? {

@@ -116,7 +116,7 @@ impl Tap {
 
     /// Reads the next bytes of one side. The tap must see each byte once, and in order, also behind a held call.
     pub fn inspect(&mut self, side: Side, bytes: &[u8]) -> Verdict {
-        if self.gate.take_if(|gate| gate.fate() == Some(Fate::Pass)).is_some() {
+        if self.gate.take_if(|gate| gate.fate() == Some(Fate::Pass) || gate.keeps_connection()).is_some() {
             self.promised = None;
         }
         let watch = self.watch.clone();

@@ -1,10 +1,11 @@
-//! The error with which a server of each protocol gives up a call. The connection must end after it.
+//! The error with which a server of each protocol gives up a call.
 
 use crate::gate::http_answer;
 
 const SERVICE_UNAVAILABLE: u16 = 503;
 const MYSQL_CONNECTION_KILLED: u16 = 1927;
-const MONGODB_INTERRUPTED_AT_SHUTDOWN: i32 = 11600;
+/// After the errors of a shutdown or an election, a driver would wait for its monitor to see that event too.
+const MONGODB_EXCEEDED_TIME_LIMIT: i32 = 262;
 const MONGODB_MESSAGE: u32 = 2013;
 const AMQP_CONNECTION_FORCED: u16 = 320;
 
@@ -24,6 +25,11 @@ pub(crate) enum ErrorAnswer {
 }
 
 impl ErrorAnswer {
+    /// Returns whether a driver goes on using the connection. The others announce its end.
+    pub(crate) fn keeps_connection(self) -> bool {
+        matches!(self, Self::RedisRead | Self::RedisWrite | Self::Mongodb { .. })
+    }
+
     pub(crate) fn bytes(self) -> Vec<u8> {
         match self {
             Self::Http => http_answer(SERVICE_UNAVAILABLE),
@@ -54,14 +60,15 @@ fn mongodb(request: u32) -> Vec<u8> {
         let length = value.len() as u32 + 1;
         [&[0x02][..], name.as_bytes(), &[0], &length.to_le_bytes(), value.as_bytes(), &[0]].concat()
     };
+    let document = |fields: &[u8]| [&(fields.len() as u32 + 5).to_le_bytes()[..], fields, &[0]].concat();
     let fields = [
+        [&b"\x04errorLabels\0"[..], &document(&text("0", "RetryableWriteError"))].concat(),
         [&b"\x01ok\0"[..], &0_f64.to_le_bytes()].concat(),
-        text("errmsg", "interrupted at shutdown"),
-        [&b"\x10code\0"[..], &MONGODB_INTERRUPTED_AT_SHUTDOWN.to_le_bytes()].concat(),
-        text("codeName", "InterruptedAtShutdown"),
-    ]
-    .concat();
-    let document = [&(fields.len() as u32 + 5).to_le_bytes()[..], &fields, &[0]].concat();
+        text("errmsg", "operation exceeded time limit"),
+        [&b"\x10code\0"[..], &MONGODB_EXCEEDED_TIME_LIMIT.to_le_bytes()].concat(),
+        text("codeName", "ExceededTimeLimit"),
+    ];
+    let document = document(&fields.concat());
     // The header and the flags have five words, and the kind of the section has one byte.
     let words = [5 * 4 + 1 + document.len() as u32, 0, request, MONGODB_MESSAGE, 0];
     [words.map(u32::to_le_bytes).as_flattened(), &[0], &document].concat()

@@ -25,6 +25,10 @@ pub(super) struct Frame<'a> {
 }
 
 impl Frames {
+    pub(super) fn is_between_messages(&self) -> bool {
+        self.kept.is_empty()
+    }
+
     /// Shows `take` each message that ends in the input, with at most `most` bytes of its body.
     pub(super) fn read(
         &mut self,

@@ -76,6 +76,11 @@ trait Protocol: Send {
         None
     }
 
+    /// Returns whether no request is under way in part. Only a protocol whose error keeps its connection must know.
+    fn is_between_requests(&self) -> bool {
+        false
+    }
+
     /// Returns the most bytes that `during:` takes from an answer.
     fn longest_tail(&self) -> usize {
         usize::MAX
@@ -116,11 +121,15 @@ impl Reader {
             self.protocol = recognize(bytes, self.opening);
         }
         self.exchanges = self.exchanges.saturating_add(u32::from(begins_exchange));
+        let was_between = self.protocol.as_ref().is_some_and(|protocol| protocol.is_between_requests());
         if let Some(protocol) = &mut self.protocol
             && let Some(mut calls) = protocol.requests(bytes)
         {
+            // A connection can go on without a call only if these bytes are exactly that call.
+            let is_alone = was_between && calls.len() == 1 && protocol.is_between_requests();
             for call in &mut calls {
-                call.error = protocol.error_answer(call);
+                call.error =
+                    protocol.error_answer(call).filter(|error| is_alone || !error.keeps_connection());
             }
             let has_exchange = begins_exchange && self.family() == Some(Family::Later);
             return Requests { calls, exchange: has_exchange.then(|| self.exchange(bytes)) };

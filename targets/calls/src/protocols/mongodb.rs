@@ -95,6 +95,10 @@ fn call(frame: &Frame<'_>) -> Option<Call> {
 }
 
 impl Protocol for Mongodb {
+    fn is_between_requests(&self) -> bool {
+        self.requests.is_between_messages()
+    }
+
     fn error_answer(&self, call: &Call) -> Option<ErrorAnswer> {
         // A handshake may expect the older form of an answer.
         match call.due {

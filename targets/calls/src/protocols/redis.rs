@@ -7,7 +7,7 @@ use sha1::{Digest, Sha1};
 use super::call::{Call, Due, Meaning, Piece, Text, Turns};
 use super::errors::ErrorAnswer;
 use super::input::{Input, keep};
-use super::reading::is_among;
+use super::reading::{is_among, verb_of};
 use super::{Family, MAX_UNANSWERED, Protocol};
 
 /// Enough for a length, a command or a usual key.
@@ -29,6 +29,8 @@ const PREPARATIONS: [&str; 17] = [
 /// In a point, it stands for every command that runs a script. A driver may send one whole or by its digest.
 const ANY_SCRIPT: &str = "EVAL*";
 const WITH_WHOLE_SCRIPT: &str = "EVAL EVAL_RO";
+/// Neither a replica nor a server that is loading refuses these.
+const ALWAYS_SERVED: &str = "EXEC DISCARD WATCH PUBLISH SPUBLISH PUBSUB ECHO TIME CONFIG WAIT";
 const SEND_AGAIN: [&str; 4] = ["NOSCRIPT", "MOVED ", "ASK ", "TRYAGAIN"];
 
 pub(super) fn begins(bytes: &[u8]) -> bool {
@@ -200,9 +202,14 @@ impl Redis {
 
 impl Protocol for Redis {
     fn error_answer(&self, call: &Call) -> Option<ErrorAnswer> {
-        let only_reads = call.is_read || call.is_preparation;
-        let error = if only_reads { ErrorAnswer::RedisRead } else { ErrorAnswer::RedisWrite };
-        self.turns.is_next(call).then_some(error)
+        let is_always_served =
+            call.is_preparation || self.is_subscribed || is_among(verb_of(&call.name), ALWAYS_SERVED);
+        let error = if call.is_read { ErrorAnswer::RedisRead } else { ErrorAnswer::RedisWrite };
+        (self.turns.is_next(call) && !is_always_served).then_some(error)
+    }
+
+    fn is_between_requests(&self) -> bool {
+        self.requests.values_left == 0 && self.requests.kept.is_empty()
     }
 
     fn family(&self) -> Family {

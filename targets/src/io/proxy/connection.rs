@@ -42,6 +42,8 @@ pub(super) struct Connection {
     tap: Option<Tap>,
     /// What a held call waits for.
     gate: Option<Gate>,
+    /// The number of bytes that were held first.
+    held_bytes: usize,
     requests: Queue,
     replies: Queue,
     /// When the client stopped sending.
@@ -70,6 +72,7 @@ impl Connection {
             rules,
             tap,
             gate: None,
+            held_bytes: 0,
             requests: Queue::default(),
             replies: Queue::default(),
             closed_at: None,
@@ -209,6 +212,7 @@ impl Connection {
         self.queue(direction).push(bytes, holds);
         if let Verdict::Hold { from, gate } = verdict {
             self.release_call();
+            self.held_bytes = bytes.len() - from;
             self.queue(direction).hold_call(bytes.len() - from);
             self.gate = Some(gate);
         }
@@ -227,6 +231,7 @@ impl Connection {
         match fate {
             Fate::Pass => {}
             Fate::Reset => self.reset(),
+            Fate::Error if self.answer_in_place() => {}
             Fate::Close | Fate::Status(_) | Fate::Error => {
                 self.abort(ServerEnd::Closed(None));
                 if let Some(answer) = self.gate.as_ref().and_then(Gate::answer) {
@@ -235,6 +240,15 @@ impl Connection {
             }
         }
         self.release_call();
+    }
+
+    /// Drops the held request, and gives the client an error for it. Returns `false` if the connection must end.
+    fn answer_in_place(&mut self) -> bool {
+        let answer = self.gate.as_ref().filter(|gate| gate.keeps_connection()).and_then(Gate::answer);
+        let Some(answer) = answer.filter(|_| self.requests.drop_call(self.held_bytes)) else { return false };
+        self.show_to_tap(Direction::Reply, &answer);
+        self.replies.push(&answer, Vec::new());
+        true
     }
 
     /// Takes everything that the server has sent.

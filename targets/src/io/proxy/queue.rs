@@ -75,6 +75,17 @@ impl Queue {
         self.before_call = Some(self.length - bytes);
     }
 
+    /// Removes the held call, if it is the oldest message and has this length.
+    pub(super) fn drop_call(&mut self, length: usize) -> bool {
+        let is_call =
+            |(bytes, _): &mut (Bytes, Vec<Hold>)| self.before_call == Some(0) && bytes.len() == length;
+        let is_dropped = self.messages.pop_front_if(is_call).is_some();
+        if is_dropped {
+            self.length -= length;
+        }
+        is_dropped
+    }
+
     pub(super) fn release_call(&mut self) {
         self.before_call = None;
     }
