@@ -180,8 +180,8 @@ impl Exhausted {
                  --time-limit"
             }
             Exhausted::Listing => {
-                "changes work, and the load may have made the list too long for a gateway; lower --rate or \
-                 --time-limit"
+                "changes work, so those reads are broken, or the load has made the list too long for a gateway; \
+                 run it with `--faults none` to see which, and if they fail then too, lower --rate"
             }
         }
     }
