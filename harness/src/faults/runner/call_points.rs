@@ -323,6 +323,7 @@ impl FaultRunner {
         let mut evidence = json!({"calls_released": u8::from(released.is_some())});
         if let Some(resets) = self.end_variation(id).await {
             evidence["further_connections_reset"] = json!(resets);
+            self.watchers.note(id, |state| state.further_resets = resets);
         }
         Healing::done(evidence)
     }

@@ -176,7 +176,7 @@ def test_the_middle_of_a_long_block_is_tried(queue):
 def test_a_leak_is_a_finding_with_its_point(queue):
     queue.tests("""
         from work import *
-        pytestmark = pytest.mark.stormglass("redis", scope="module")
+        pytestmark = pytest.mark.stormglass("redis", scope="module", args=["--recovery-limit=3s"])
         @pytest.mark.parametrize("leaks", [True, False])
         def test_slots(storm, leaks, slots={True: 2, False: 2}):
             db = connect(storm)
@@ -189,6 +189,55 @@ def test_a_leak_is_a_finding_with_its_point(queue):
     """)
     assert queue.run() == {"slots[True]": "failure", "slots[False]": "passed"}
     assert "`after:call(INCRBY)#1` has done lasting damage" in queue.text["slots[True]"]
+
+
+def test_damage_is_blamed_on_its_own_point_unless_it_ends_by_itself(queue):
+    queue.tests("""
+        from work import *
+        pytestmark = pytest.mark.stormglass("redis", scope="module", args=["--recovery-limit=3s"])
+        @pytest.mark.parametrize("lease", [None, 500])
+        def test_lock(storm, lease):
+            db = redis.Redis.from_url(storm.url())
+            with storm.each_call("reset"):
+                if not db.set(f"lock {lease}", 1, nx=True, px=lease): raise TimeoutError
+                db.delete(f"lock {lease}")
+    """)
+    assert queue.run() == {"lock[None]": "failure", "lock[500]": "passed"}
+    assert "`after:call(SET)#1` has done lasting damage" in queue.text["lock[None]"]
+
+
+def test_a_connection_to_redis_outlives_its_error(queue):
+    queue.tests("""
+        from work import *
+        @pytest.mark.stormglass("redis")
+        def test_refused(storm):
+            db = connect(storm)
+            connection = db.client_id()
+            with storm.each_call("error"):
+                try: db.incr("n")
+                except redis.ReadOnlyError: db.incr("n")
+            assert (db.get("n"), db.client_id()) == (b"1", connection)
+    """)
+    assert queue.run() == {"refused": "passed"}
+    assert "(1 error)" in queue.output()
+
+
+@pytest.mark.parametrize("fault", ["partition@pay", "partition@clients+pay"])
+def test_a_call_to_another_server_does_not_notice_a_partition(project, fault):
+    project.write("shop.py", SHOP)
+    project.tests(f"""
+        from shop import *
+        import redis
+        pytestmark = pytest.mark.stormglass({{"db": "redis", "pay": "fixture:shop"}}, scope="module", strict=True)
+        @pytest.mark.parametrize("calls_pay", [False, True])
+        def test_cut_off(storm, calls_pay):
+            url = storm.url("pay")
+            with storm.fault("{fault}"):
+                redis.from_url(storm.url("db")).get("a")
+                if calls_pay:
+                    with pytest.raises(OSError): urllib.request.urlopen(url, b"", 0.2)
+    """)
+    assert project.run() == {"cut_off[False]": "failure", "cut_off[True]": "passed"}
 
 
 def test_strict_fails_a_fault_on_a_server_of_the_user_that_nothing_calls(project):

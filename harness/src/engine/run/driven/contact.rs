@@ -26,9 +26,12 @@ impl Session<'_> {
     pub(super) fn miss(&self, fault: &TestFault) -> Option<Miss> {
         let mut state = fault.step.state();
         // A partition names its smaller side, which can be the other one, or the clients.
-        match fault.planned.among.as_ref().filter(|place| place.isolated.is_some()) {
+        let is_node = |end: &String| self.plan.nodes.contains(end);
+        match fault.planned.among.as_ref().filter(|place| place.nodes.iter().any(is_node)) {
             _ if fault.planned.fault.class() != FaultClass::Partition => {}
-            Some(place) => state.nodes.clone_from(&place.nodes),
+            Some(place) => {
+                state.nodes = Vec::from_iter(place.nodes.iter().filter(|end| is_node(end)).cloned())
+            }
             None => state.nodes.clone_from(&self.plan.nodes),
         }
         let text = &fault.text;

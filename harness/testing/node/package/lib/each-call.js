@@ -35,6 +35,8 @@ class Trial {
   #isInBlock = false;
   #isStruck = false;
   #hasSucceeded = false;
+  /** @type {unknown} */
+  #error;
   #hasEnded = false;
   #noteCrash = () => {};
   #sweep;
@@ -77,6 +79,7 @@ class Trial {
     const { body, site } = this.#sweep;
     const block = (/** @type {() => any} */ action) => this.#block(action);
     Object.defineProperty(block, "succeeded", { get: () => this.#hasSucceeded });
+    Object.defineProperty(block, "error", { get: () => this.#error });
     try {
       await body(/** @type {import("./types.js").TrialBlock} */ (block));
       if (this.#isInBlock) throw site.error("the trial has ended before its block; write `await block(…)`");
@@ -98,6 +101,7 @@ class Trial {
       this.hasBlock = true;
       const [result] = await Promise.allSettled([Promise.resolve().then(action)]);
       this.#hasSucceeded = result.status === "fulfilled";
+      this.#error = result.status === "rejected" ? result.reason : undefined;
       const isSwallowed = result.status === "rejected" && maySwallow(result.reason);
       const error = isSwallowed ? describeFailure({ error: result.reason }, span.file).message : undefined;
       const left = await this.#call(site, "leave", { error }).catch((refusal) => {

@@ -78,6 +78,8 @@ export type Block = <T>(action: () => T | PromiseLike<T>) => Promise<T | undefin
 export interface TrialBlock extends Block {
   /** Whether `action` has returned without an error. Correct code may fail to do its work under a lasting fault. */
   readonly succeeded: boolean;
+  /** What `action` has thrown, if anything. */
+  readonly error: unknown;
 }
 
 export interface EachCallOptions {

@@ -24,6 +24,8 @@ pub(super) struct Strike {
     pub(super) handshakes: u64,
     /// Whether the block was still waiting when the fault reached its bound.
     pub(super) was_waited_out: bool,
+    /// Whether the fault has reset a further connection. The call that met this is not listed.
+    pub(super) has_second_reset: bool,
     /// Whether an error has left the block.
     pub(super) has_error: bool,
 }
@@ -32,6 +34,15 @@ pub(super) struct Tried {
     pub(super) attempt: Attempt,
     /// `None` if the block did not reach the point.
     pub(super) strike: Option<Strike>,
+}
+
+impl Tried {
+    /// Returns whether it has struck, and a failed reconnection has had a reconnection to fail.
+    pub(super) fn has_whole_effect(&self) -> bool {
+        self.strike
+            .as_ref()
+            .is_some_and(|strike| self.attempt.kind != Kind::Reconnect || strike.has_second_reset)
+    }
 }
 
 #[derive(Default)]
@@ -51,8 +62,8 @@ pub(super) struct Agenda {
 
 impl Agenda {
     pub(super) fn new(mut selection: Selection, chosen: Option<Chosen>) -> Self {
-        if let Some(kind) = chosen.as_ref().and_then(|chosen| chosen.kind) {
-            selection.kinds = vec![kind];
+        if let Some(chosen) = &chosen {
+            selection.kinds = vec![chosen.kind];
         }
         Agenda { selection, chosen, ..Agenda::default() }
     }
@@ -71,12 +82,33 @@ impl Agenda {
         &self.known.points[self.done[self.selection.kinds[0] as usize]..]
     }
 
-    /// Once the test has failed, `last` is the kind of that fault. The slower ones would only delay the result.
-    pub(super) fn next(&mut self, last: Option<Kind>) -> Option<Attempt> {
+    /// Returns the lasting kinds that a failure under an earlier kind has left out.
+    pub(super) fn omitted_after(&self, failed: Kind) -> Vec<Kind> {
+        let is_omitted = |kind: &Kind| *kind > failed && kind.usual_bound().is_some();
+        Vec::from_iter(self.selection.kinds.iter().copied().filter(is_omitted))
+    }
+
+    pub(super) fn note(&mut self, tried: Tried) {
+        // A block that has not got this far in a handshake gets no further.
+        if tried.attempt.kind == Kind::Reconnect && !tried.has_whole_effect() {
+            self.due.clear();
+        }
+        self.tried.push(tried);
+    }
+
+    /// Takes the latest trial back, so that it comes next.
+    pub(super) fn repeat(&mut self) {
+        if let Some(tried) = self.tried.pop() {
+            self.due.push_front(tried.attempt);
+        }
+    }
+
+    /// Once the test has failed under the kind `failed`, the lasting faults would only delay the result.
+    pub(super) fn next(&mut self, failed: Option<Kind>) -> Option<Attempt> {
+        let omitted = failed.map(|kind| self.omitted_after(kind)).unwrap_or_default();
         while self.due.is_empty() {
             let count = self.known.points.len().min(MAX_POINTS);
-            let is_open =
-                |kind: &Kind| self.done[*kind as usize] < count && last.is_none_or(|it| *kind <= it);
+            let is_open = |kind: &Kind| self.done[*kind as usize] < count && !omitted.contains(kind);
             let kind = self.selection.kinds.iter().copied().find(is_open)?;
             let point = self.known.points[self.done[kind as usize]].clone();
             self.done[kind as usize] += 1;
@@ -86,7 +118,7 @@ impl Agenda {
     }
 
     fn plan(&mut self, kind: Kind, point: &CallPoint) {
-        let is_forced = self.chosen.as_ref().is_some_and(|it| it.kind.is_some() || kind == Kind::Reset);
+        let is_forced = self.chosen.is_some();
         if !is_forced && !self.suits(kind, point) {
             return;
         }
@@ -189,7 +221,7 @@ mod tests {
         let with_errors = vec![points[2].clone()];
         agenda.learn(Found { after_reads, with_errors, points, ..Found::default() });
         while let Some(attempt) = agenda.next(None) {
-            agenda.tried.push(Tried { attempt, strike: Some(strike.clone()) });
+            agenda.note(Tried { attempt, strike: Some(strike.clone()) });
         }
         Vec::from_iter(agenda.tried.into_iter().map(|tried| tried.attempt))
     }
@@ -212,7 +244,8 @@ mod tests {
 
     #[test]
     fn a_reconnection_fails_at_each_call_of_one_handshake() {
-        let retry = Strike { has_later_calls: true, handshakes: 2, ..Strike::default() };
+        let retry =
+            Strike { has_later_calls: true, has_second_reset: true, handshakes: 2, ..Strike::default() };
         let mut trials = trials("reset,reconnect", &retry);
         trials.retain(|attempt| attempt.kind == Kind::Reconnect);
         assert_eq!(Vec::from_iter(trials.iter().map(|attempt| attempt.passing)), [0, 1, 2, 0, 0]);

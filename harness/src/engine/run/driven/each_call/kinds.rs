@@ -105,21 +105,16 @@ impl Attempt {
     }
 }
 
-/// [`Chosen::parse`] reads this form.
 impl fmt::Display for Attempt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.kind {
-            Kind::Reset => write!(f, "{}", self.point),
-            kind => write!(f, "{} {}", kind.name(), self.point),
-        }
+        Chosen { kind: self.kind, point: self.point.clone() }.fmt(f)
     }
 }
 
-/// The one point to which a user has narrowed a sweep.
+/// The one fault to which a user has narrowed a sweep.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Chosen {
-    /// Without one, the point gets the faults of its block.
-    pub(super) kind: Option<Kind>,
+    pub(super) kind: Kind,
     pub(super) point: CallPoint,
 }
 
@@ -127,15 +122,15 @@ impl Chosen {
     pub(super) fn parse(text: &str) -> Result<Self, PointError> {
         let with_kind = text.trim().split_once(' ').and_then(|(word, rest)| Some((Kind::named(word)?, rest)));
         let point = with_kind.map_or(text, |(_, rest)| rest).parse()?;
-        Ok(Chosen { kind: with_kind.map(|(kind, _)| kind), point })
+        Ok(Chosen { kind: with_kind.map_or(Kind::Reset, |(kind, _)| kind), point })
     }
 }
 
 impl fmt::Display for Chosen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {
-            Some(kind) => write!(f, "{} {}", kind.name(), self.point),
-            None => write!(f, "{}", self.point),
+            Kind::Reset => write!(f, "{}", self.point),
+            kind => write!(f, "{} {}", kind.name(), self.point),
         }
     }
 }
@@ -261,7 +256,7 @@ mod tests {
         let point: CallPoint = "after:call(api->db: SELECT a FROM t)#2".parse().unwrap();
         for kind in Kind::ALL {
             let attempt = Attempt { kind, point: point.clone(), passing: 0, bound: None };
-            let expected = Chosen { kind: Some(kind).filter(|it| *it != Kind::Reset), point: point.clone() };
+            let expected = Chosen { kind, point: point.clone() };
             assert_eq!(Chosen::parse(&attempt.to_string()), Ok(expected));
         }
     }

@@ -125,7 +125,8 @@ impl Session<'_> {
         let selection =
             faults.map(Selection::parse).transpose().or_else(|error| refuse(error.to_string()))?;
         let full_form = full_form.map(|text| shorten(text, MAX_FULL_FORM_CHARS));
-        let sweep = Sweep::new(selection.unwrap_or_default(), chosen_point()?, full_form);
+        let sweep =
+            Sweep::new(selection.unwrap_or_default(), chosen_point()?, full_form, self.plan.recovery_limit);
         let first = EachCall { sweep, block: None, began: self.recorder.now(), limit: None };
         if self.state.borrow_mut().each_call.get_or_insert(first).block.is_some() {
             return refuse("a test can try the calls of only one block; split the test");
@@ -151,11 +152,16 @@ impl Session<'_> {
         let was_waited_out = fault.as_ref().is_some_and(|fault| fault.step.has_ended());
         let mut struck = None;
         if let Some(fault) = fault {
-            struck = fault.step.heal().await.evidence.map(|_| fault.id);
+            let state = fault.step.heal().await;
+            struck = state.evidence.map(|_| (fault.id, state.further_resets > 0));
         }
         let at = self.runner.mark_journal().await;
-        let strike = struck.map(|id| sequel(self.runner.journal().since(block.entered_at), id));
-        let strike = strike.map(|strike| Strike { was_waited_out, has_error: error.is_some(), ..strike });
+        let strike = struck.map(|(id, has_second_reset)| Strike {
+            was_waited_out,
+            has_second_reset,
+            has_error: error.is_some(),
+            ..sequel(self.runner.journal().since(block.entered_at), id)
+        });
         Left { at, strike, error }
     }
 
@@ -229,6 +235,7 @@ impl Session<'_> {
         if self.state.borrow().faults.iter().any(|fault| fault.of_trial.is_none()) {
             self.recover().await?;
         }
+        tokio::time::sleep(self.with_each_call(|it| it.sweep.pause())?).await;
         self.state.borrow_mut().faults.clear();
         self.runner.clear_journal().await;
         self.with_each_call(|it| json!({"again": true, "limit": it.limit().as_secs_f64()}))

@@ -1,11 +1,13 @@
 //! What a test is told about its sweep.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use calls::CallPoint;
+use calls::{CallPoint, Stage};
 use results::text::shorten;
 
 use super::VARIABLE;
+use super::agenda::Tried;
 use super::kinds::{Attempt, Kind};
 use super::points::verb_of;
 use super::sweep::{Ending, Struck, Sweep, Unprovoked};
@@ -93,17 +95,30 @@ impl Sweep {
             count => vec![format!("the test failed under {count} of {}:", counted(struck, "fault"))],
         };
         let groups = self.failures.chunk_by(|one, next| {
-            one.position + 1 == next.position && one.trial.ending.is_like(&next.trial.ending)
+            one.position + 1 == next.position
+                && one.attempt.kind == next.attempt.kind
+                && one.trial.ending.is_like(&next.trial.ending)
         });
-        for group in groups.take(MAX_NAMED) {
+        // The same flaw usually shows under several kinds, and must not crowd out another one.
+        let first_kind = self.failures[0].attempt.kind;
+        let is_new = |group: &&[Struck]| {
+            let mut earlier = self.failures.iter().filter(|it| it.attempt.kind < group[0].attempt.kind);
+            earlier.all(|it| it.trial.ending.summary() != group[0].trial.ending.summary())
+        };
+        for group in groups.filter(is_new).take(MAX_NAMED) {
             let others =
                 if group.len() > 1 { format!(" and the next {}", group.len() - 1) } else { String::new() };
             lines.push(format!("  {}{others}: {}", group[0].attempt, group[0].trial.ending.summary()));
             lines.extend(group[0].details());
         }
+        let omitted = Vec::from_iter(self.agenda.omitted_after(first_kind).into_iter().map(Kind::name));
+        if !omitted.is_empty() {
+            lines.push(format!("not tried, because the test has failed already: {}", named(&omitted)));
+        }
         if struck > 1 && self.failures.len() == struck {
-            let advice = "every point failed; an assertion must allow that the block does nothing. A plain connection stays \
-                          broken, so read the result on a second one; a pool must work again by itself";
+            let advice = "every point failed; if an assertion did, it must allow that the block does nothing. A plain \
+                          connection stays broken, so read the result on a second one; a pool must work again \
+                          by itself";
             lines.push(advice.to_owned());
         }
         lines
@@ -118,6 +133,12 @@ impl Sweep {
                 trial.ending.summary()
             ),
         ];
+        if !self.waited.is_zero() {
+            let waited = durations::written(self.waited);
+            lines.push(format!(
+                "    it still failed {waited} later; --recovery-limit in the option `args` sets that wait"
+            ));
+        }
         lines.extend(struck.details());
         let earlier = Vec::from_iter(self.agenda.struck().rev().skip(1));
         if !earlier.is_empty() {
@@ -207,35 +228,55 @@ impl Sweep {
         let (fault, setting) =
             if kind == Kind::Late { ("a late answer", "timeout") } else { ("an outage", "limit on retries") };
         Some(format!(
-            "the block waited out {fault} of {bound} at `{point}`; to test what happens if it gives up, set a shorter \
-             {setting}, or a longer fault such as `all,{}=70s`",
+            "the block waited out {fault} of {bound} at `{point}`; to test what happens if it gives up, give that call a shorter \
+             {setting} if its driver has one, or set a longer fault such as `all,{}=70s`",
             kind.name()
         ))
     }
 
+    /// A cut strikes during a call, at the point after it.
+    fn points_struck(&self) -> usize {
+        let point_of = |attempt: &Attempt| {
+            let stage = if attempt.point.stage == Stage::Before { Stage::Before } else { Stage::After };
+            CallPoint { stage, ..attempt.point.clone() }.to_string()
+        };
+        BTreeSet::from_iter(self.agenda.struck().map(point_of)).len()
+    }
+
     /// Returns one line on what a sweep that has passed has tried.
     pub(in crate::engine::run::driven) fn summary(&self) -> Option<String> {
-        let struck = Vec::from_iter(self.agenda.struck());
-        if struck.is_empty() || !self.has_passed() {
+        if self.agenda.struck().next().is_none() || !self.has_passed() {
             return None;
         }
+        // Without a reconnection, its trial is a reset.
+        let kind_of = |tried: &Tried| if tried.has_whole_effect() { tried.attempt.kind } else { Kind::Reset };
+        let kinds =
+            Vec::from_iter(self.agenda.tried.iter().filter(|tried| tried.strike.is_some()).map(kind_of));
         let of_kind = |kind: Kind| {
-            let count = struck.iter().filter(|attempt| attempt.kind == kind).count();
+            let count = kinds.iter().filter(|it| **it == kind).count();
             (count > 0).then(|| format!("{count} {}", kind.name()))
         };
-        let kinds = Vec::from_iter(Kind::ALL.into_iter().filter_map(of_kind)).join(", ");
-        let is_first_at_point = |at: &usize| struck[..*at].iter().all(|it| it.point != struck[*at].point);
-        let points = counted((0..struck.len()).filter(is_first_at_point).count(), "point");
+        let counts = Vec::from_iter(Kind::ALL.into_iter().filter_map(of_kind)).join(", ");
         let mut parts = vec![
-            format!("tried {} at {points} ({kinds})", counted(struck.len(), "fault")),
+            format!(
+                "tried {} at {} ({counts})",
+                counted(kinds.len(), "fault"),
+                counted(self.points_struck(), "point")
+            ),
             format!("{} ended the block with an error", self.errors()),
         ];
         if self.agenda.skipped > 0 {
-            parts.push(format!("{} more could not differ", self.agenda.skipped));
+            parts.push(format!("skipped {} that would repeat another", self.agenda.skipped));
+        }
+        if self.agenda.selection.kinds.contains(&Kind::Reconnect) && !kinds.contains(&Kind::Reconnect) {
+            parts.push("no reconnection failed, because the block made none".to_owned());
+        }
+        if self.healed > 0 {
+            parts.push(format!("{} left damage that ended by itself", self.healed));
         }
         if !self.later_writes.is_empty() {
             let names = named(&Vec::from_iter(&self.later_writes));
-            parts.push(format!("not tried, because they came after the block: {names}"));
+            parts.push(format!("calls after the block that may write, and got no fault: {names}"));
         }
         Some(parts.join("; "))
     }

@@ -9,6 +9,8 @@ use super::agenda::{Agenda, Strike, Tried};
 use super::kinds::{Attempt, Chosen, Selection};
 use super::points::Found;
 
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
 #[derive(Clone, PartialEq)]
 pub(super) enum Ending {
     Passed,
@@ -46,6 +48,14 @@ pub(super) struct Unprovoked {
     pub(super) after: Option<Struck>,
 }
 
+/// A failure without a fault that may still end by itself.
+struct Damage {
+    failed: Unprovoked,
+    waited: Duration,
+    /// The time before the next trial.
+    pause: Duration,
+}
+
 #[derive(Default)]
 enum Phase {
     #[default]
@@ -72,14 +82,31 @@ pub(in crate::engine::run::driven) struct Sweep {
     pub(super) full_form: Option<String>,
     trials: usize,
     latest: Option<Struck>,
+    /// Whether that trial has failed, and no control has passed since.
+    is_suspect: bool,
+    /// Whether the latest trial with a point may have failed for the damage of an earlier one.
+    is_in_doubt: bool,
+    /// Whether the latest trial has passed without a fault.
+    is_clean: bool,
+    damage: Option<Damage>,
+    /// How long damage gets to end by itself, and how long the lasting one has had.
+    healing_limit: Duration,
+    pub(super) waited: Duration,
+    /// How often damage has ended by itself.
+    pub(super) healed: usize,
     pub(super) failures: Vec<Struck>,
     pub(super) unprovoked: Option<Unprovoked>,
     pub(super) has_failed_at_first: bool,
 }
 
 impl Sweep {
-    pub(super) fn new(selection: Selection, chosen: Option<Chosen>, full_form: Option<String>) -> Self {
-        Sweep { agenda: Agenda::new(selection, chosen), full_form, ..Sweep::default() }
+    pub(super) fn new(
+        selection: Selection,
+        chosen: Option<Chosen>,
+        full_form: Option<String>,
+        healing_limit: Duration,
+    ) -> Self {
+        Sweep { agenda: Agenda::new(selection, chosen), full_form, healing_limit, ..Sweep::default() }
     }
 
     /// Returns the fault of the current trial.
@@ -98,15 +125,23 @@ impl Sweep {
         self.agenda.learn(found);
     }
 
+    /// Returns how long to wait before the next trial.
+    pub(super) fn pause(&self) -> Duration {
+        self.damage.as_ref().map_or(Duration::ZERO, |damage| damage.pause)
+    }
+
     /// Notes how a trial has ended, and returns whether another one follows.
     pub(super) fn advance(&mut self, trial: Trial) -> bool {
         let number = self.trials;
         self.trials += 1;
         let has_passed = trial.ending == Ending::Passed;
+        let is_clean_pass = has_passed && trial.strike.is_none();
+        let follows_clean_pass = std::mem::replace(&mut self.is_clean, is_clean_pass);
         let phase = std::mem::replace(&mut self.phase, Phase::Done);
         let position = self.agenda.tried.len();
         if let Phase::AtPoint(attempt) = &phase {
-            self.agenda.tried.push(Tried { attempt: attempt.clone(), strike: trial.strike.clone() });
+            self.agenda.note(Tried { attempt: attempt.clone(), strike: trial.strike.clone() });
+            self.is_in_doubt = !has_passed && (trial.strike.is_none() || !follows_clean_pass);
         }
         match phase {
             Phase::First if has_passed => self.phase = Phase::Second,
@@ -114,13 +149,12 @@ impl Sweep {
             Phase::AtPoint(attempt) if trial.strike.is_some() => {
                 self.follow_fault(Struck { number, position, attempt, trial });
             }
-            Phase::Second | Phase::AtPoint(_) | Phase::Control if has_passed => {
-                self.failures.extend(self.latest.take_if(|latest| latest.trial.ending != Ending::Passed));
-                self.phase = self.next_point().unwrap_or(Phase::Done);
-            }
+            Phase::Second | Phase::AtPoint(_) | Phase::Control if has_passed => self.follow_pass(),
             Phase::Second | Phase::AtPoint(_) | Phase::Control => {
-                let after = self.latest.take().or_else(|| self.failures.last().cloned());
-                self.unprovoked = Some(Unprovoked { number, trial, after });
+                self.follow_failure(
+                    Unprovoked { number, trial, after: self.latest.clone() },
+                    follows_clean_pass,
+                );
             }
             Phase::Done => {}
         }
@@ -128,13 +162,46 @@ impl Sweep {
     }
 
     fn follow_fault(&mut self, struck: Struck) {
+        let is_bare = self.agenda.selection.is_bare;
         match struck.trial.ending {
             // Its code may still run, so no later trial could be trusted.
             Ending::Hung(_) => return self.failures.push(struck),
             Ending::Failed { .. } => self.phase = Phase::Control,
+            // Under the next fault, an error that is due to this one would end the block unnoticed.
+            Ending::Passed if struck.trial.error.is_some() && !is_bare => self.phase = Phase::Control,
             Ending::Passed => self.phase = self.next_point().unwrap_or_else(|| self.last_phase()),
         }
+        self.is_suspect = struck.trial.ending != Ending::Passed;
         self.latest = Some(struck);
+    }
+
+    fn follow_pass(&mut self) {
+        let has_healed = self.damage.take().is_some();
+        self.healed += usize::from(has_healed);
+        let is_suspect = std::mem::take(&mut self.is_suspect);
+        if std::mem::take(&mut self.is_in_doubt) && has_healed {
+            self.agenda.repeat();
+        } else if is_suspect {
+            self.failures.extend(self.latest.clone());
+        }
+        self.phase = self.next_point().unwrap_or(Phase::Done);
+    }
+
+    /// A lease expires and a circuit breaker closes by itself, so the test gets further trials, with longer pauses.
+    fn follow_failure(&mut self, failed: Unprovoked, follows_clean_pass: bool) {
+        let may_heal =
+            failed.after.is_some() && !follows_clean_pass && !matches!(failed.trial.ending, Ending::Hung(_));
+        let mut damage =
+            self.damage.take().unwrap_or(Damage { failed, waited: Duration::ZERO, pause: Duration::ZERO });
+        damage.waited += damage.pause;
+        if !may_heal || damage.waited >= self.healing_limit {
+            self.waited = damage.waited;
+            self.unprovoked = Some(damage.failed);
+            return;
+        }
+        damage.pause = (2 * damage.pause).max(FIRST_PAUSE).min(self.healing_limit - damage.waited);
+        self.damage = Some(damage);
+        self.phase = Phase::Control;
     }
 
     fn next_point(&mut self) -> Option<Phase> {

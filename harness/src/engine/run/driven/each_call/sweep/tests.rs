@@ -10,7 +10,11 @@ fn trial(ending: Ending, strike: Option<Strike>) -> Trial {
 
 /// Each letter is a trial: it passes, passes after an error, fails, hangs, misses its point, or fails before it.
 fn after_with(selection: Selection, trials: &str) -> Sweep {
-    let mut sweep = Sweep::new(selection, None, None);
+    after_waiting(selection, Duration::ZERO, trials)
+}
+
+fn after_waiting(selection: Selection, healing_limit: Duration, trials: &str) -> Sweep {
+    let mut sweep = Sweep::new(selection, None, None, healing_limit);
     let points = ["A", "B", "C", "D"].map(|name| CallPoint { name: name.to_owned(), ..CallPoint::any() });
     sweep.learn(Found { writes: points[3..].into(), points: points.into(), ..Found::default() });
     for (at, letter) in trials.char_indices() {
@@ -88,15 +92,35 @@ fn a_pass_says_what_it_tried() {
     assert_eq!(
         sweep.summary().unwrap(),
         "tried 8 faults at 4 points (4 reset, 4 outage); 3 ended the block with an error; \
-         not tried, because they came after the block: `INCRBY`"
+         calls after the block that may write, and got no fault: `INCRBY`"
     );
 }
 
 #[test]
-fn a_failure_ends_the_sweep_with_its_kind() {
-    let sweep = after_with(Selection::parse("reconnect,outage").unwrap(), &format!("ppfp{}", "p".repeat(12)));
-    assert_eq!(sweep.findings()[1], "  reconnect before:call(A): wrong total");
-    assert!(sweep.agenda.struck().all(|attempt| attempt.kind.name() == "reconnect"));
+fn a_failure_leaves_out_only_the_lasting_faults() {
+    let sweep = after_with(Selection::parse("reset,reconnect,outage").unwrap(), "ppfppppppppp");
+    assert_eq!(sweep.agenda.struck().last().unwrap().kind.name(), "reconnect");
+    assert_eq!(sweep.findings()[3], "not tried, because the test has failed already: `outage`");
+}
+
+#[test]
+fn a_reconnection_that_never_came_is_not_claimed() {
+    let summary = after_with(Selection::parse("reconnect").unwrap(), "ppppppp").summary().unwrap();
+    assert!(summary.contains("(4 reset)") && summary.contains("no reconnection failed"), "{summary}");
+}
+
+#[test]
+fn damage_that_ends_within_the_limit_is_no_finding_and_the_trial_that_met_it_is_repeated() {
+    let limit = Duration::from_secs(3);
+    for trials in ["pppbfppppp", "pppffppppp"] {
+        let sweep = after_waiting(Selection::default(), limit, trials);
+        assert!(
+            sweep.summary().is_some_and(|it| it.contains("4 faults") && it.contains("1 left damage")),
+            "{trials}"
+        );
+    }
+    let findings = after_waiting(Selection::default(), limit, "pppbff").findings();
+    assert!(findings[0].contains("call(A)") && findings[2].contains("3s later"), "{findings:?}");
 }
 
 #[test]
