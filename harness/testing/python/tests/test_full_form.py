@@ -206,6 +206,23 @@ def test_damage_is_blamed_on_its_own_point_unless_it_ends_by_itself(queue):
     assert "`after:call(SET)#1` has done lasting damage" in queue.text["lock[None]"]
 
 
+def test_a_wrong_result_fails_although_the_next_call_repairs_it(queue):
+    queue.tests("""
+        from work import *
+        unsent = []
+        @pytest.mark.stormglass("redis")
+        def test_order(storm):
+            db = connect(storm)
+            with storm.each_call("reset") as block:
+                unsent.append("item")
+                db.rpush("order", *unsent)
+                unsent.clear()
+            assert not block.succeeded or db.llen("order") == 1
+    """)
+    assert queue.run() == {"order": "failure"}
+    assert "`before:call(RPUSH)#1` has done lasting damage" in queue.text["order"]
+
+
 def test_a_connection_to_redis_outlives_its_error(queue):
     queue.tests("""
         from work import *

@@ -19,7 +19,8 @@ pub(super) fn amend(record: &Record<'_>, explanation: &mut Explanation) {
         if let Some(since) = failure.since {
             let mut faults = Faults::around(record, since, failure.time, failure.time);
             faults.0.retain(|(attempt, _)| attempt.time >= since);
-            explanation.fault_sentence = faults.sentence(record, None);
+            // The history has only the fault that the trial builds on, such as a close for an error.
+            explanation.fault_sentence = Some(clean(&list(&failure.faults), MAX_MESSAGE_BYTES));
             explanation.faults = faults.listed(record);
         }
         let others = record.results.evidence().filter(|(checker, _)| is_of_workload(record, checker));
@@ -57,7 +58,7 @@ fn describe_failure(name: &str, failure: &TestFailure, explanation: &mut Explana
         false => clean(&message, MAX_MESSAGE_BYTES),
     };
     explanation.source = failure.source.as_ref().map(|text| clean(text, MAX_TITLE_BYTES));
-    if !failure.faults.is_empty() {
+    if !failure.faults.is_empty() && failure.since.is_none() {
         explanation.notes.insert(0, sentence(&format!("Active at the failure: {}", list(&failure.faults))));
     }
 }

@@ -18,6 +18,8 @@ const SHORTER_BY: u32 = 10;
 #[derive(Clone, Default)]
 pub(super) struct Strike {
     pub(super) callee: String,
+    /// Whether the call could get an error of its protocol, which depends on how it was sent in this trial.
+    pub(super) has_error_answer: bool,
     /// Whether the caller has made a further call.
     pub(super) has_later_calls: bool,
     /// The number of handshakes with which those calls began.
@@ -37,11 +39,13 @@ pub(super) struct Tried {
 }
 
 impl Tried {
-    /// Returns whether it has struck, and a failed reconnection has had a reconnection to fail.
+    /// Returns whether it has struck, and has done more than to end one connection if its kind should.
     pub(super) fn has_whole_effect(&self) -> bool {
-        self.strike
-            .as_ref()
-            .is_some_and(|strike| self.attempt.kind != Kind::Reconnect || strike.has_second_reset)
+        self.strike.as_ref().is_some_and(|strike| match self.attempt.kind {
+            Kind::Reconnect => strike.has_second_reset,
+            Kind::Error => strike.has_error_answer,
+            Kind::Reset | Kind::Cut | Kind::Outage | Kind::Late => true,
+        })
     }
 }
 
@@ -193,6 +197,24 @@ impl Agenda {
 
     pub(super) fn struck(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
         self.tried.iter().filter(|tried| tried.strike.is_some()).map(|tried| &tried.attempt)
+    }
+
+    /// Returns the number of calls that should have had an error, and could get none.
+    pub(super) fn calls_without_error(&self) -> usize {
+        let has_had_error = |point: &CallPoint| {
+            self.tried.iter().any(|it| {
+                it.attempt.kind == Kind::Error && it.attempt.point == *point && it.has_whole_effect()
+            })
+        };
+        let is_call =
+            |point: &&CallPoint| point.stage == Stage::Before && !self.known.of_sessions.contains(point);
+        let was_made = |point: &&CallPoint| self.struck().any(|attempt| attempt.point == **point);
+        let calls = self.known.points.iter().filter(is_call).filter(was_made);
+        if self.selection.kinds.contains(&Kind::Error) {
+            calls.filter(|point| !has_had_error(point)).count()
+        } else {
+            0
+        }
     }
 
     /// Returns the points that no fault has struck. An answer without a length is never cut, which says nothing new.

@@ -100,8 +100,10 @@ impl Attempt {
 
     /// Returns its name among the faults of a test.
     pub(super) fn label(&self) -> String {
-        let fault = if self.kind == Kind::Reset { self.entry() } else { self.kind.name() };
-        format!("{fault} {}", self.point)
+        match self.kind.effect() {
+            Some(effect) => format!("{self} ({effect})"),
+            None => format!("{} {self}", self.entry()),
+        }
     }
 }
 

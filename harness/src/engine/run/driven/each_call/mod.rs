@@ -35,8 +35,6 @@ const VARIABLE: &str = "STORMGLASS_CALL";
 /// A trial hangs if it takes longer than this, and as many times the first one.
 const HANG_MARGIN: Duration = Duration::from_secs(10);
 const HANG_FACTOR: u32 = 10;
-/// A lasting fault adds so many of its bounds, because a driver that backs off may then sleep as long again.
-const HANG_BOUNDS: u32 = 2;
 const MAX_FULL_FORM_CHARS: usize = 100;
 
 pub(super) struct EachCall {
@@ -66,8 +64,7 @@ struct Left {
 impl EachCall {
     /// Returns after how long the current trial hangs.
     fn limit(&self) -> Duration {
-        let bound = self.sweep.attempt().and_then(|attempt| attempt.bound).unwrap_or_default();
-        self.limit.unwrap_or_default() + HANG_BOUNDS * bound
+        self.limit.unwrap_or_default() + self.sweep.patience()
     }
 }
 
@@ -86,6 +83,7 @@ fn sequel(calls: &[Caught], fault: u64) -> Strike {
     let on_link = later.iter().filter(|call| call.ends == *ends);
     Strike {
         callee: ends.callee.clone(),
+        has_error_answer: calls[at].has_error_answer,
         has_later_calls: later.iter().any(|call| call.ends.caller == ends.caller),
         handshakes: on_link.take_while(|call| call.is_preparation).count() as u64,
         ..Strike::default()

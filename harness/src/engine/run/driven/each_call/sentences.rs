@@ -205,9 +205,20 @@ impl Sweep {
             warnings.push(format!("{VARIABLE} is set, so only `{chosen}` was tried"));
         } else if self.has_passed() {
             warnings.extend(self.absorbed());
+            warnings.extend(self.passing_damage());
             warnings.extend([Kind::Outage, Kind::Late].into_iter().filter_map(|kind| self.waited_out(kind)));
         }
         warnings
+    }
+
+    fn passing_damage(&self) -> Option<String> {
+        let Unprovoked { trial, after, .. } = self.healed.first()?;
+        Some(format!(
+            "after `{}`, the block also failed without a fault ({}), and then worked again; that is right for a lease \
+             or a circuit breaker",
+            after.as_ref()?.attempt,
+            trial.ending.summary()
+        ))
     }
 
     fn absorbed(&self) -> Option<String> {
@@ -248,7 +259,7 @@ impl Sweep {
         if self.agenda.struck().next().is_none() || !self.has_passed() {
             return None;
         }
-        // Without a reconnection, its trial is a reset.
+        // Without its reconnection or its error, a trial has only ended a connection.
         let kind_of = |tried: &Tried| if tried.has_whole_effect() { tried.attempt.kind } else { Kind::Reset };
         let kinds =
             Vec::from_iter(self.agenda.tried.iter().filter(|tried| tried.strike.is_some()).map(kind_of));
@@ -271,8 +282,8 @@ impl Sweep {
         if self.agenda.selection.kinds.contains(&Kind::Reconnect) && !kinds.contains(&Kind::Reconnect) {
             parts.push("no reconnection failed, because the block made none".to_owned());
         }
-        if self.healed > 0 {
-            parts.push(format!("{} left damage that ended by itself", self.healed));
+        if let count @ 1.. = self.agenda.calls_without_error() {
+            parts.push(format!("{} could get no error, as in a pipeline", counted(count, "call")));
         }
         if !self.later_writes.is_empty() {
             let names = named(&Vec::from_iter(&self.later_writes));

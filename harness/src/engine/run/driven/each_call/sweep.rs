@@ -9,6 +9,8 @@ use super::agenda::{Agenda, Strike, Tried};
 use super::kinds::{Attempt, Chosen, Selection};
 use super::points::Found;
 
+/// A lasting fault adds so many of its bounds, because a driver that backs off may then sleep as long again.
+const HANG_BOUNDS: u32 = 2;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, PartialEq)]
@@ -92,8 +94,8 @@ pub(in crate::engine::run::driven) struct Sweep {
     /// How long damage gets to end by itself, and how long the lasting one has had.
     healing_limit: Duration,
     pub(super) waited: Duration,
-    /// How often damage has ended by itself.
-    pub(super) healed: usize,
+    /// The damage that has ended by itself.
+    pub(super) healed: Vec<Unprovoked>,
     pub(super) failures: Vec<Struck>,
     pub(super) unprovoked: Option<Unprovoked>,
     pub(super) has_failed_at_first: bool,
@@ -125,6 +127,16 @@ impl Sweep {
         self.agenda.learn(found);
     }
 
+    /// Returns how much longer than usual the current trial may take.
+    pub(super) fn patience(&self) -> Duration {
+        match &self.phase {
+            Phase::AtPoint(attempt) => HANG_BOUNDS * attempt.bound.unwrap_or_default(),
+            // It may block until a lease has expired.
+            Phase::Control => self.healing_limit,
+            Phase::First | Phase::Second | Phase::Done => Duration::ZERO,
+        }
+    }
+
     /// Returns how long to wait before the next trial.
     pub(super) fn pause(&self) -> Duration {
         self.damage.as_ref().map_or(Duration::ZERO, |damage| damage.pause)
@@ -141,7 +153,8 @@ impl Sweep {
         let position = self.agenda.tried.len();
         if let Phase::AtPoint(attempt) = &phase {
             self.agenda.note(Tried { attempt: attempt.clone(), strike: trial.strike.clone() });
-            self.is_in_doubt = !has_passed && (trial.strike.is_none() || !follows_clean_pass);
+            let was_refused = !has_passed && trial.error.is_some();
+            self.is_in_doubt = was_refused && (trial.strike.is_none() || !follows_clean_pass);
         }
         match phase {
             Phase::First if has_passed => self.phase = Phase::Second,
@@ -176,8 +189,8 @@ impl Sweep {
     }
 
     fn follow_pass(&mut self) {
-        let has_healed = self.damage.take().is_some();
-        self.healed += usize::from(has_healed);
+        let has_healed = self.damage.is_some();
+        self.healed.extend(self.damage.take().map(|damage| damage.failed));
         let is_suspect = std::mem::take(&mut self.is_suspect);
         if std::mem::take(&mut self.is_in_doubt) && has_healed {
             self.agenda.repeat();
@@ -189,8 +202,13 @@ impl Sweep {
 
     /// A lease expires and a circuit breaker closes by itself, so the test gets further trials, with longer pauses.
     fn follow_failure(&mut self, failed: Unprovoked, follows_clean_pass: bool) {
-        let may_heal =
-            failed.after.is_some() && !follows_clean_pass && !matches!(failed.trial.ending, Ending::Hung(_));
+        // A wrong result is harm that was done, even if no later trial repeats it.
+        let was_only_refused =
+            failed.trial.error.is_some() && !matches!(failed.trial.ending, Ending::Hung(_));
+        let may_heal = was_only_refused && failed.after.is_some() && !follows_clean_pass;
+        if !may_heal {
+            self.damage = None;
+        }
         let mut damage =
             self.damage.take().unwrap_or(Damage { failed, waited: Duration::ZERO, pause: Duration::ZERO });
         damage.waited += damage.pause;

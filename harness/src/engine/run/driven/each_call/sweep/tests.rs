@@ -8,7 +8,8 @@ fn trial(ending: Ending, strike: Option<Strike>) -> Trial {
     Trial { strike, span: (0, 0), ending, error: None, calls: Vec::new() }
 }
 
-/// Each letter is a trial: it passes, passes after an error, fails, hangs, misses its point, or fails before it.
+/// Each letter is a trial: it passes, passes after an error, fails, hangs, misses its point, or fails before it. A
+/// capital letter fails because an error has left its block.
 fn after_with(selection: Selection, trials: &str) -> Sweep {
     after_waiting(selection, Duration::ZERO, trials)
 }
@@ -19,17 +20,15 @@ fn after_waiting(selection: Selection, healing_limit: Duration, trials: &str) ->
     sweep.learn(Found { writes: points[3..].into(), points: points.into(), ..Found::default() });
     for (at, letter) in trials.char_indices() {
         let ending = match letter {
-            'f' | 'b' => Ending::Failed { message: "wrong total".to_owned(), line: Some(7) },
+            'f' | 'b' | 'F' | 'B' => Ending::Failed { message: "wrong total".to_owned(), line: Some(7) },
             'h' => Ending::Hung(Duration::from_secs(10)),
             _ => Ending::Passed,
         };
-        let is_struck = sweep.attempt().is_some() && !"mb".contains(letter);
+        let is_struck = sweep.attempt().is_some() && !"mbB".contains(letter);
         let strike = Strike { has_error: letter == 'e', has_later_calls: true, ..Strike::default() };
-        assert_eq!(
-            sweep.advance(trial(ending, is_struck.then_some(strike))),
-            at + 1 < trials.len(),
-            "{trials}"
-        );
+        let error = letter.is_ascii_uppercase().then(|| "locked".to_owned());
+        let trial = Trial { error, ..trial(ending, is_struck.then_some(strike)) };
+        assert_eq!(sweep.advance(trial), at + 1 < trials.len(), "{trials}");
     }
     sweep
 }
@@ -112,15 +111,27 @@ fn a_reconnection_that_never_came_is_not_claimed() {
 #[test]
 fn damage_that_ends_within_the_limit_is_no_finding_and_the_trial_that_met_it_is_repeated() {
     let limit = Duration::from_secs(3);
-    for trials in ["pppbfppppp", "pppffppppp"] {
+    for trials in ["pppBFppppp", "pppFFppppp"] {
         let sweep = after_waiting(Selection::default(), limit, trials);
-        assert!(
-            sweep.summary().is_some_and(|it| it.contains("4 faults") && it.contains("1 left damage")),
-            "{trials}"
-        );
+        assert!(sweep.summary().is_some_and(|it| it.contains("4 faults")), "{trials}");
+        assert!(sweep.warnings().iter().any(|it| it.contains("then worked again")), "{trials}");
     }
-    let findings = after_waiting(Selection::default(), limit, "pppbff").findings();
+    let findings = after_waiting(Selection::default(), limit, "pppBFF").findings();
     assert!(findings[0].contains("call(A)") && findings[2].contains("3s later"), "{findings:?}");
+}
+
+#[test]
+fn a_wrong_result_is_never_waited_out() {
+    for trials in ["pppb", "pppBf", "ppppppf"] {
+        let findings = after_waiting(Selection::default(), Duration::from_secs(3), trials).findings();
+        assert!(findings[0].contains("lasting damage"), "{trials}");
+    }
+}
+
+#[test]
+fn an_error_that_a_call_could_not_get_is_not_claimed() {
+    let summary = after_with(Selection::parse("reset,error").unwrap(), "ppppppp").summary().unwrap();
+    assert!(summary.contains("4 calls could get no error"), "{summary}");
 }
 
 #[test]
