@@ -74,7 +74,9 @@ pub fn load_target(
 ///
 /// # Errors
 /// Fails if a server is malformed, unknown or repeated.
-pub fn load_mix(mix: &Mix<'_>) -> Result<std::sync::Arc<dyn crate::adapter::Adapter>, crate::OptionError> {
+pub fn load_mix(
+    mix: &Mix<'_>,
+) -> Result<std::sync::Arc<dyn crate::adapter::Adapter>, crate::types::OptionError> {
     mix.read(built_in_target)
 }
 

@@ -5,7 +5,7 @@ use std::task::Waker;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocols::errors::ErrorAnswer;
+use crate::protocols::errors::{ErrorAnswer, http_answer};
 
 /// What becomes of a call that is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,11 +21,6 @@ pub enum Fate {
     Status(u16),
     /// They are lost, and the caller gets an error of its protocol if the call has one.
     Error,
-}
-
-/// Returns an answer such as a gateway gives. The connection must end after it.
-pub(crate) fn http_answer(status: u16) -> Vec<u8> {
-    format!("HTTP/1.1 {status} Injected fault\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").into_bytes()
 }
 
 /// Holds one direction of a connection until the nemesis has decided.

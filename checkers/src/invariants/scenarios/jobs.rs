@@ -17,18 +17,6 @@ use crate::record::value::Value;
 /// One trial would not show which of its fields are ids and times.
 const WAITING_TRIALS: usize = 2;
 
-#[derive(Debug, Default)]
-pub(super) struct Jobs {
-    /// The numbers of the trials that have waited, by their actions.
-    pub(super) waited: BTreeMap<Vec<Sending>, Vec<u64>>,
-    /// The orders whose jobs race unless the second action waits.
-    pub(super) raced: BTreeSet<Vec<Sending>>,
-    /// For each action, the ns after its answer by which its effect has shown.
-    durations: BTreeMap<String, u64>,
-    /// A clause about a difference that may be intended.
-    pub(super) question: Option<String>,
-}
-
 /// What it means that a trial differs from those that have waited.
 enum Overlap {
     Intended,

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::jobs::Jobs;
 use super::masks::Masks;
 use super::outline::{Scenario, Sending};
 use super::point::Call;
@@ -21,6 +20,19 @@ pub const MAX_SAMPLES: usize = 16;
 pub(super) struct Sent {
     pub(super) concurrently: u64,
     pub(super) serially: u64,
+}
+
+/// What is known about the jobs behind a 202.
+#[derive(Debug, Default)]
+pub(super) struct Jobs {
+    /// The numbers of the trials that have waited, by their actions.
+    pub(super) waited: BTreeMap<Vec<Sending>, Vec<u64>>,
+    /// The orders whose jobs race unless the second action waits.
+    pub(super) raced: BTreeSet<Vec<Sending>>,
+    /// For each action, the ns after its answer by which its effect has shown.
+    pub(super) durations: BTreeMap<String, u64>,
+    /// A clause about a difference that may be intended.
+    pub(super) question: Option<String>,
 }
 
 /// The record of one scenario. The workload keeps one too, to know which serial trials the check will need.

@@ -1,7 +1,5 @@
 //! The error with which a server of each protocol gives up a call.
 
-use crate::gate::http_answer;
-
 const SERVICE_UNAVAILABLE: u16 = 503;
 const MYSQL_CONNECTION_KILLED: u16 = 1927;
 /// After the errors of a shutdown or an election, a driver would wait for its monitor to see that event too.
@@ -41,6 +39,11 @@ impl ErrorAnswer {
             Self::Amqp => amqp(),
         }
     }
+}
+
+/// Returns an answer such as a gateway gives. The connection must end after it.
+pub(crate) fn http_answer(status: u16) -> Vec<u8> {
+    format!("HTTP/1.1 {status} Injected fault\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").into_bytes()
 }
 
 fn postgres() -> Vec<u8> {
