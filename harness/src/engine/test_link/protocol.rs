@@ -65,6 +65,8 @@ pub(crate) struct ReportedFailure {
     pub(crate) line: Option<u64>,
     /// The faults that were healed because this failure left their blocks.
     pub(crate) during: Vec<u64>,
+    /// Whether it is an uncaught error, which would have ended the application's process.
+    pub(crate) is_crash: bool,
 }
 
 #[derive(Debug, Deserialize)]

@@ -176,7 +176,7 @@ def test_the_middle_of_a_long_block_is_tried(queue):
 def test_a_leak_is_a_finding_with_its_point(queue):
     queue.tests("""
         from work import *
-        pytestmark = pytest.mark.stormglass("redis", scope="module", args=["--recovery-limit=3s"])
+        pytestmark = pytest.mark.stormglass("redis", scope="module", args=["--recovery-limit=2s"])
         @pytest.mark.parametrize("leaks", [True, False])
         def test_slots(storm, leaks, slots={True: 2, False: 2}):
             db = connect(storm)
@@ -204,6 +204,27 @@ def test_damage_is_blamed_on_its_own_point_unless_it_ends_by_itself(queue):
     """)
     assert queue.run() == {"lock[None]": "failure", "lock[500]": "passed"}
     assert "`after:call(SET)#1` has done lasting damage" in queue.text["lock[None]"]
+
+
+def test_a_circuit_breaker_does_not_hide_the_later_points(queue):
+    queue.tests("""
+        from work import *
+        import time
+        open_until = [0]
+        def charge(db):
+            if time.monotonic() < open_until[0]: return
+            try: db.incr("charges")
+            except redis.ConnectionError:
+                open_until[0] = time.monotonic() + 2
+                db.incr("charges")
+        @pytest.mark.stormglass("redis")
+        def test_charge(storm):
+            db = connect(storm)
+            with storm.each_call("reset"): charge(db)
+            assert int(db.get("charges") or 0) <= 1
+    """)
+    assert queue.run() == {"charge": "failure"}
+    assert "STORMGLASS_CALL='after:call(INCRBY)#1'" in queue.text["charge"]
 
 
 def test_a_wrong_result_fails_although_the_next_call_repairs_it(queue):

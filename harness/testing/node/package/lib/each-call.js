@@ -30,7 +30,7 @@ function maySwallow(error) {
 class Trial {
   hasBlock = false;
   hasHung = false;
-  /** @type {{error: any} | undefined} The first one, since it can cause the others. */
+  /** @type {{error: any, isCrash?: boolean} | undefined} The first one, since it can cause the others. */
   failure;
   #isInBlock = false;
   #isStruck = false;
@@ -52,7 +52,7 @@ class Trial {
     const { message } = describeFailure({ error: cause }, span.file);
     const error = site.error(`the process would have crashed with ${kind}: ${message}`);
     error.cause = cause;
-    this.failure ??= { error };
+    this.failure ??= { error, isCrash: true };
     this.#noteCrash();
   }
 
@@ -162,7 +162,8 @@ async function eachCall(span, body, options = {}) {
       if (span.isSkipped() && !failure) return;
       if (lacksBlock) throw site.error("`eachCall` tried nothing; mark the calls with `await block(() => …)`");
       failures.push(failure);
-      const order = await span.call(site, "trial", { failure: failure && describeFailure(failure, span.file), hung: hasHung });
+      const reported = failure && { ...describeFailure(failure, span.file), is_crash: failure.isCrash };
+      const order = await span.call(site, "trial", { failure: reported, hung: hasHung });
       if (!order.again) {
         const shown = failures[order.failed ?? 0] ?? trial.failure;
         if (shown) throw shown.error;

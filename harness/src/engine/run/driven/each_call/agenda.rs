@@ -6,9 +6,8 @@ use std::time::Duration;
 use calls::{CallPoint, Stage};
 
 use super::kinds::{Attempt, Chosen, Kind, Selection, moment};
-use super::points::Found;
+use super::points::{Found, MAX_POINTS};
 
-pub(super) const MAX_POINTS: usize = 200;
 /// A reconnection fails at each of at most so many calls of its handshake.
 const MAX_HANDSHAKE: u64 = 8;
 /// A driver that has waited out a lasting fault will do so again, so later ones last only this part of their bound.
@@ -201,20 +200,16 @@ impl Agenda {
 
     /// Returns the number of calls that should have had an error, and could get none.
     pub(super) fn calls_without_error(&self) -> usize {
-        let has_had_error = |point: &CallPoint| {
-            self.tried.iter().any(|it| {
-                it.attempt.kind == Kind::Error && it.attempt.point == *point && it.has_whole_effect()
-            })
-        };
+        if !self.selection.kinds.contains(&Kind::Error) {
+            return 0;
+        }
         let is_call =
             |point: &&CallPoint| point.stage == Stage::Before && !self.known.of_sessions.contains(point);
         let was_made = |point: &&CallPoint| self.struck().any(|attempt| attempt.point == **point);
         let calls = self.known.points.iter().filter(is_call).filter(was_made);
-        if self.selection.kinds.contains(&Kind::Error) {
-            calls.filter(|point| !has_had_error(point)).count()
-        } else {
-            0
-        }
+        let never = calls.filter(|point| !self.known.with_errors.contains(point)).count();
+        let errors = self.tried.iter().filter(|it| it.attempt.kind == Kind::Error && it.strike.is_some());
+        never + errors.filter(|it| !it.has_whole_effect()).count()
     }
 
     /// Returns the points that no fault has struck. An answer without a length is never cut, which says nothing new.

@@ -6,9 +6,11 @@
 //! | `points` | the points that the calls of a block give |
 //! | `agenda` | which fault strikes at which point next |
 //! | `sweep` | the order of the trials with and without a fault, and what they have shown |
+//! | `backoff` | the pauses in which damage may end by itself |
 //! | `sentences` | what the test is told |
 
 mod agenda;
+mod backoff;
 mod kinds;
 mod points;
 mod sentences;
@@ -197,7 +199,10 @@ impl Session<'_> {
 
     fn note_later_writes(&self, left_at: Mark) -> Result<(), Refusal> {
         let journal = self.runner.journal();
-        let writes = journal.since(left_at).iter().filter(|call| call.nature() == Nature::Write);
+        let writes = journal
+            .since(left_at)
+            .iter()
+            .filter(|call| call.nature() == Nature::Write && !call.is_empty_commit);
         self.with_each_call(|it| it.sweep.later_writes.extend(writes.map(|call| call.call.clone())))
     }
 
@@ -213,9 +218,13 @@ impl Session<'_> {
         };
         let first_limit = HANG_MARGIN.max(self.plan.op_timeout) + HANG_FACTOR * self.age_of_test();
         self.with_each_call(|it| _ = it.limit.get_or_insert(first_limit))?;
+        let has_error = left.as_ref().is_none_or(|left| left.error.is_some());
+        let was_refused = has_error && !has_hung && failure.as_ref().is_some_and(|it| !it.is_crash);
         let ending = match failure {
             _ if has_hung => Ending::Hung(self.with_each_call(|it| it.limit())?),
-            Some(failure) => Ending::Failed { message: failure.message, line: failure.line },
+            Some(failure) => {
+                Ending::Failed { message: failure.message, line: failure.line, is_crash: failure.is_crash }
+            }
             None => Ending::Passed,
         };
         let calls = self.call_list().await;
@@ -225,7 +234,7 @@ impl Session<'_> {
         let (strike, error) = left.map(|left| (left.strike, left.error)).unwrap_or_default();
         let now = self.recorder.now();
         let began = self.with_each_call(|it| std::mem::replace(&mut it.began, now))?;
-        let trial = Trial { strike, span: (began, now), ending, error, calls };
+        let trial = Trial { strike, span: (began, now), ending, error, was_refused, calls };
         if !self.with_each_call(|it| it.sweep.advance(trial))? {
             return self.with_each_call(|it| json!({"again": false, "failed": it.sweep.shown_trial()}));
         }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use calls::{CallPoint, Caught, Nature, Stage};
 
-use super::agenda::MAX_POINTS;
 use crate::faults::call_links::CallLinks;
 
+pub(super) const MAX_POINTS: usize = 200;
 /// In a block with more calls, equal ones count as a loop.
 const FEW_CALLS: usize = 50;
 /// Of the calls of a loop, these and the last one are tried.

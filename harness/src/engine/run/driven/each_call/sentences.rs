@@ -14,6 +14,8 @@ use super::sweep::{Ending, Struck, Sweep, Unprovoked};
 use crate::engine::flags::shell::quote;
 
 const RESET: &str = "let each trial begin with fresh data and caches";
+const SWITCHED_OFF: &str =
+    "that fault may have switched the code off, as with a lock that stays or a cache that is given up";
 const FULL_FORM: &str = "the faults \"all\"";
 const MAX_NAMED: usize = 5;
 const MAX_MESSAGE_CHARS: usize = 200;
@@ -68,9 +70,14 @@ impl Sweep {
         let unreached = self.agenda.unreached();
         let mut missed = self.first.writes.clone();
         missed.retain(|point| unreached.contains(point) && !self.is_renamed(point));
-        missed
-            .first()
-            .map(|_| format!("only the first trial reached {}, which may write; {RESET}", named(&missed)))
+        missed.first()?;
+        Some(match &self.switched_off_by {
+            Some(attempt) => format!(
+                "no trial after `{attempt}` reached {}, which may write; {SWITCHED_OFF}",
+                named(&missed)
+            ),
+            None => format!("only the first trial reached {}, which may write; {RESET}", named(&missed)),
+        })
     }
 
     /// A name that holds a value differs in every trial, while another statement keeps its name.
@@ -115,8 +122,10 @@ impl Sweep {
         if !omitted.is_empty() {
             lines.push(format!("not tried, because the test has failed already: {}", named(&omitted)));
         }
-        if struck > 1 && self.failures.len() == struck {
-            let advice = "every point failed; if an assertion did, it must allow that the block does nothing. A plain \
+        let has_crash =
+            self.failures.iter().any(|it| matches!(it.trial.ending, Ending::Failed { is_crash: true, .. }));
+        if struck > 1 && self.failures.len() == struck && !has_crash {
+            let advice = "every point failed; an assertion must allow that the block does nothing. A plain \
                           connection stays broken, so read the result on a second one; a pool must work again \
                           by itself";
             lines.push(advice.to_owned());
@@ -133,8 +142,8 @@ impl Sweep {
                 trial.ending.summary()
             ),
         ];
-        if !self.waited.is_zero() {
-            let waited = durations::written(self.waited);
+        if !self.backoff.waited.is_zero() {
+            let waited = durations::written(self.backoff.waited);
             lines.push(format!(
                 "    it still failed {waited} later; --recovery-limit in the option `args` sets that wait"
             ));
@@ -206,6 +215,11 @@ impl Sweep {
         } else if self.has_passed() {
             warnings.extend(self.absorbed());
             warnings.extend(self.passing_damage());
+            if let Some(attempt) = &self.switched_off_by {
+                warnings.push(format!(
+                    "after `{attempt}`, the block no longer made all its calls; {SWITCHED_OFF}"
+                ));
+            }
             warnings.extend([Kind::Outage, Kind::Late].into_iter().filter_map(|kind| self.waited_out(kind)));
         }
         warnings
@@ -214,7 +228,7 @@ impl Sweep {
     fn passing_damage(&self) -> Option<String> {
         let Unprovoked { trial, after, .. } = self.healed.first()?;
         Some(format!(
-            "after `{}`, the block also failed without a fault ({}), and then worked again; that is right for a lease \
+            "after `{}`, the test also failed without a fault ({}), and then worked again; that is right for a lease \
              or a circuit breaker",
             after.as_ref()?.attempt,
             trial.ending.summary()

@@ -3,20 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use calls::CallPoint;
 use results::internal::ListedCall;
 
 use super::agenda::{Agenda, Strike, Tried};
-use super::kinds::{Attempt, Chosen, Selection};
+use super::backoff::Backoff;
+use super::kinds::{Attempt, Chosen, Kind, Selection};
 use super::points::Found;
 
 /// A lasting fault adds so many of its bounds, because a driver that backs off may then sleep as long again.
 const HANG_BOUNDS: u32 = 2;
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, PartialEq)]
 pub(super) enum Ending {
     Passed,
-    Failed { message: String, line: Option<u64> },
+    Failed { message: String, line: Option<u64>, is_crash: bool },
     Hung(Duration),
 }
 
@@ -28,6 +29,8 @@ pub(super) struct Trial {
     pub(super) ending: Ending,
     /// The error that has left its block.
     pub(super) error: Option<String>,
+    /// Whether it has failed before its block, or with such an error. It has then got no wrong result.
+    pub(super) was_refused: bool,
     pub(super) calls: Vec<ListedCall>,
 }
 
@@ -48,14 +51,6 @@ pub(super) struct Unprovoked {
     pub(super) trial: Trial,
     /// The latest trial with a fault. Without one, the test cannot be repeated at all.
     pub(super) after: Option<Struck>,
-}
-
-/// A failure without a fault that may still end by itself.
-struct Damage {
-    failed: Unprovoked,
-    waited: Duration,
-    /// The time before the next trial.
-    pause: Duration,
 }
 
 #[derive(Default)]
@@ -90,10 +85,15 @@ pub(in crate::engine::run::driven) struct Sweep {
     is_in_doubt: bool,
     /// Whether the latest trial has passed without a fault.
     is_clean: bool,
-    damage: Option<Damage>,
-    /// How long damage gets to end by itself, and how long the lasting one has had.
+    /// A failure without a fault that may still end by itself.
+    damage: Option<Unprovoked>,
+    pub(super) backoff: Backoff,
+    /// The points of both trials before the first fault.
+    steady: Vec<CallPoint>,
+    /// The fault after which the block no longer reached one of them.
+    pub(super) switched_off_by: Option<Attempt>,
+    /// How long damage gets to end by itself.
     healing_limit: Duration,
-    pub(super) waited: Duration,
     /// The damage that has ended by itself.
     pub(super) healed: Vec<Unprovoked>,
     pub(super) failures: Vec<Struck>,
@@ -121,6 +121,12 @@ impl Sweep {
         if self.trials == 0 && self.agenda.chosen.is_none() {
             self.first = found.clone();
         }
+        if matches!(self.phase, Phase::Second) {
+            let is_steady = |point: &&CallPoint| {
+                self.first.points.contains(point) && !self.first.of_sessions.contains(point)
+            };
+            self.steady = Vec::from_iter(found.points.iter().filter(is_steady).cloned());
+        }
         for name in found.names.difference(&self.first.names) {
             *self.new_names.entry(name.clone()).or_default() += 1;
         }
@@ -139,7 +145,7 @@ impl Sweep {
 
     /// Returns how long to wait before the next trial.
     pub(super) fn pause(&self) -> Duration {
-        self.damage.as_ref().map_or(Duration::ZERO, |damage| damage.pause)
+        self.backoff.pause
     }
 
     /// Notes how a trial has ended, and returns whether another one follows.
@@ -153,8 +159,7 @@ impl Sweep {
         let position = self.agenda.tried.len();
         if let Phase::AtPoint(attempt) = &phase {
             self.agenda.note(Tried { attempt: attempt.clone(), strike: trial.strike.clone() });
-            let was_refused = !has_passed && trial.error.is_some();
-            self.is_in_doubt = was_refused && (trial.strike.is_none() || !follows_clean_pass);
+            self.is_in_doubt = trial.was_refused && (trial.strike.is_none() || !follows_clean_pass);
         }
         match phase {
             Phase::First if has_passed => self.phase = Phase::Second,
@@ -162,7 +167,8 @@ impl Sweep {
             Phase::AtPoint(attempt) if trial.strike.is_some() => {
                 self.follow_fault(Struck { number, position, attempt, trial });
             }
-            Phase::Second | Phase::AtPoint(_) | Phase::Control if has_passed => self.follow_pass(),
+            Phase::AtPoint(attempt) if has_passed => self.follow_miss(&attempt),
+            Phase::Second | Phase::Control if has_passed => self.follow_pass(),
             Phase::Second | Phase::AtPoint(_) | Phase::Control => {
                 self.follow_failure(
                     Unprovoked { number, trial, after: self.latest.clone() },
@@ -175,6 +181,7 @@ impl Sweep {
     }
 
     fn follow_fault(&mut self, struck: Struck) {
+        self.backoff = Backoff::default();
         let is_bare = self.agenda.selection.is_bare;
         match struck.trial.ending {
             // Its code may still run, so no later trial could be trusted.
@@ -190,7 +197,8 @@ impl Sweep {
 
     fn follow_pass(&mut self) {
         let has_healed = self.damage.is_some();
-        self.healed.extend(self.damage.take().map(|damage| damage.failed));
+        self.healed.extend(self.damage.take());
+        self.backoff = Backoff::default();
         let is_suspect = std::mem::take(&mut self.is_suspect);
         if std::mem::take(&mut self.is_in_doubt) && has_healed {
             self.agenda.repeat();
@@ -203,23 +211,32 @@ impl Sweep {
     /// A lease expires and a circuit breaker closes by itself, so the test gets further trials, with longer pauses.
     fn follow_failure(&mut self, failed: Unprovoked, follows_clean_pass: bool) {
         // A wrong result is harm that was done, even if no later trial repeats it.
-        let was_only_refused =
-            failed.trial.error.is_some() && !matches!(failed.trial.ending, Ending::Hung(_));
-        let may_heal = was_only_refused && failed.after.is_some() && !follows_clean_pass;
-        if !may_heal {
-            self.damage = None;
-        }
-        let mut damage =
-            self.damage.take().unwrap_or(Damage { failed, waited: Duration::ZERO, pause: Duration::ZERO });
-        damage.waited += damage.pause;
-        if !may_heal || damage.waited >= self.healing_limit {
-            self.waited = damage.waited;
-            self.unprovoked = Some(damage.failed);
+        if !failed.trial.was_refused || failed.after.is_none() || follows_clean_pass {
+            self.backoff = Backoff::default();
+            self.unprovoked = Some(failed);
             return;
         }
-        damage.pause = (2 * damage.pause).max(FIRST_PAUSE).min(self.healing_limit - damage.waited);
-        self.damage = Some(damage);
-        self.phase = Phase::Control;
+        self.damage.get_or_insert(failed);
+        if self.backoff.lengthen(self.healing_limit) {
+            self.phase = Phase::Control;
+        } else {
+            self.unprovoked = self.damage.take();
+        }
+    }
+
+    /// Code with a fallback makes no call while its circuit breaker is open, so that point gets further trials too.
+    fn follow_miss(&mut self, attempt: &Attempt) {
+        // An answer without a length is never cut.
+        let was_steady = attempt.kind != Kind::Cut && self.steady.contains(&attempt.point);
+        if let Some(latest) = self.latest.as_ref().filter(|_| was_steady && self.switched_off_by.is_none()) {
+            if !self.agenda.selection.is_bare && self.backoff.lengthen(self.healing_limit) {
+                self.agenda.repeat();
+                self.phase = self.next_point().unwrap_or(Phase::Done);
+                return;
+            }
+            self.switched_off_by = Some(latest.attempt.clone());
+        }
+        self.follow_pass();
     }
 
     fn next_point(&mut self) -> Option<Phase> {

@@ -1,11 +1,9 @@
 //! Sequences of trials, and what they must be said to show.
 
-use calls::CallPoint;
-
 use super::*;
 
 fn trial(ending: Ending, strike: Option<Strike>) -> Trial {
-    Trial { strike, span: (0, 0), ending, error: None, calls: Vec::new() }
+    Trial { strike, span: (0, 0), ending, error: None, was_refused: false, calls: Vec::new() }
 }
 
 /// Each letter is a trial: it passes, passes after an error, fails, hangs, misses its point, or fails before it. A
@@ -17,17 +15,24 @@ fn after_with(selection: Selection, trials: &str) -> Sweep {
 fn after_waiting(selection: Selection, healing_limit: Duration, trials: &str) -> Sweep {
     let mut sweep = Sweep::new(selection, None, None, healing_limit);
     let points = ["A", "B", "C", "D"].map(|name| CallPoint { name: name.to_owned(), ..CallPoint::any() });
-    sweep.learn(Found { writes: points[3..].into(), points: points.into(), ..Found::default() });
+    let found = Found { writes: points[3..].into(), points: points.into(), ..Found::default() };
     for (at, letter) in trials.char_indices() {
+        // Where the limit allows no wait, only the first trial has the calls for sure.
+        if at == 0 || at == 1 && !healing_limit.is_zero() {
+            sweep.learn(found.clone());
+        }
         let ending = match letter {
-            'f' | 'b' | 'F' | 'B' => Ending::Failed { message: "wrong total".to_owned(), line: Some(7) },
+            'f' | 'b' | 'F' | 'B' => {
+                Ending::Failed { message: "wrong total".to_owned(), line: Some(7), is_crash: false }
+            }
             'h' => Ending::Hung(Duration::from_secs(10)),
             _ => Ending::Passed,
         };
         let is_struck = sweep.attempt().is_some() && !"mbB".contains(letter);
         let strike = Strike { has_error: letter == 'e', has_later_calls: true, ..Strike::default() };
         let error = letter.is_ascii_uppercase().then(|| "locked".to_owned());
-        let trial = Trial { error, ..trial(ending, is_struck.then_some(strike)) };
+        let trial =
+            Trial { was_refused: error.is_some(), error, ..trial(ending, is_struck.then_some(strike)) };
         assert_eq!(sweep.advance(trial), at + 1 < trials.len(), "{trials}");
     }
     sweep
@@ -118,6 +123,16 @@ fn damage_that_ends_within_the_limit_is_no_finding_and_the_trial_that_met_it_is_
     }
     let findings = after_waiting(Selection::default(), limit, "pppBFF").findings();
     assert!(findings[0].contains("call(A)") && findings[2].contains("3s later"), "{findings:?}");
+}
+
+#[test]
+fn calls_that_a_fault_has_switched_off_are_awaited_once() {
+    let resets = || Selection::parse("reset").unwrap();
+    let returned = after_waiting(resets(), Duration::from_secs(3), "pppmmpppp");
+    assert_eq!((returned.agenda.struck().count(), returned.warnings()), (4, Vec::new()));
+    let gone = after_waiting(resets(), Duration::from_secs(3), "pppmmmmm");
+    assert!(gone.warnings()[1].starts_with("after `before:call(A)`, the block no longer made"));
+    assert!(gone.missed_writes().is_some_and(|text| text.starts_with("no trial after `before:call(A)`")));
 }
 
 #[test]
