@@ -5,6 +5,7 @@ from __future__ import annotations
 import traceback
 import unittest
 from collections.abc import Sequence
+from typing import final
 
 import pytest
 
@@ -20,6 +21,7 @@ FULL_FORM = 'each_call(faults="all")'
 NEVER_SWALLOWED = (AssertionError, NameError, StormglassError, unittest.SkipTest, pytest.exit.Exception)
 
 
+@final
 class EachCallBlock:
     """For `with` or `async with`. An error that the fault causes ends the block, and the test goes on."""
 
