@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::parts::Demands;
+use super::parts::{self, Demands};
 use crate::evidence::ledger::Ledger;
 use crate::evidence::thresholds::asking::{
     MAX_EXTENSIONS, MAX_ROUNDS, MAX_TIME_FOR_THEM, MIN_REQUESTS, MIN_SLOW_RATE, PAST_THE_LIMIT, SLOW_BATCHES,
@@ -104,12 +104,10 @@ impl<'a> Asking<'a> {
                 (Stage::Rounds(done + 1), Some(PartsNeed::Requests { until: self.end }))
             }
             // A client connects anew after an error, so behind a balancer it ends up at a process that works.
-            Stage::Rounds(_) if self.needs_new_connections(ledger, now) => {
-                self.has_connected_anew = true;
-                self.end = after_limit;
-                let least = Duration::from_secs_f64(MAX_TIME_FOR_THEM).as_nanos() as u64;
-                let until = now.saturating_add(self.questions.time_for_streak().max(least));
-                (Stage::Rounds(1), Some(PartsNeed::NewConnections { count: FULL_STREAK, until }))
+            Stage::Rounds(_)
+                if self.lacks_new_connections() && !ledger.is_open(Demands::Answer, exempt, now) =>
+            {
+                (Stage::Rounds(1), Some(self.connect_anew(now)))
             }
             Stage::Rounds(_) => (Stage::Assertions, None),
             Stage::Assertions => {
@@ -118,6 +116,10 @@ impl<'a> Asking<'a> {
             }
             Stage::Extensions(done) if done < MAX_EXTENSIONS && ledger.lacks_requests(exempt, now) => {
                 (Stage::Extensions(done + 1), Some(PartsNeed::Requests { until: after_limit }))
+            }
+            // A part can be open until the limit, and still pass.
+            Stage::Extensions(_) if self.lacks_new_connections() && self.would_pass(ledger, now) => {
+                (Stage::Rounds(1), Some(self.connect_anew(now)))
             }
             Stage::Extensions(_) => {
                 self.counted_at = now;
@@ -154,14 +156,91 @@ impl<'a> Asking<'a> {
         need.or_else(|| self.next(ledger, now, seen))
     }
 
-    /// They come last, because they would erase a flaw that belongs to a kept connection.
-    fn needs_new_connections(&self, ledger: &Ledger, now: u64) -> bool {
-        self.questions.doubts_connections
-            && !self.has_connected_anew
-            && !ledger.is_open(Demands::Answer, self.questions.exempt, now)
+    fn lacks_new_connections(&self) -> bool {
+        self.questions.doubts_connections && !self.has_connected_anew
+    }
+
+    /// This comes last, because it would erase a flaw that belongs to a kept connection.
+    fn connect_anew(&mut self, now: u64) -> PartsNeed {
+        self.has_connected_anew = true;
+        self.end = now.saturating_add(self.limit);
+        let least = Duration::from_secs_f64(MAX_TIME_FOR_THEM).as_nanos() as u64;
+        let until = now.saturating_add(self.questions.time_for_streak().max(least));
+        PartsNeed::NewConnections { count: FULL_STREAK, until }
+    }
+
+    fn would_pass(&self, ledger: &Ledger, now: u64) -> bool {
+        let mut seen = ClientsSeen::default();
+        ledger.conclude(self.questions.exempt, now, &mut seen);
+        parts::worst(seen.parts.as_deref().unwrap_or_default()).is_none()
     }
 
     fn needs_round(&self, done: u32, ledger: &Ledger, now: u64) -> bool {
         done < MAX_ROUNDS && now < self.end && self.questions.are_open(ledger, now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::evidence::thresholds::SECOND;
+    use crate::record::nemesis::NemesisLog;
+    use crate::record::recovery_wait::ClientLayout;
+    use crate::testing::history;
+
+    /// Each letter is an event: a kill, its healing, an add, a read, or a read that fails. Also returns the time after them.
+    fn ledger_of(letters: &str) -> (Ledger, u64) {
+        let mut events =
+            vec![json!({"process": "nemesis", "type": "info", "f": "phase", "value": {"phase": "load"}})];
+        for (element, letter) in letters.chars().enumerate() {
+            let kill = |action| json!({"process": "nemesis", "type": "info", "f": "kill", "value": {"action": action, "id": 0}});
+            let operation = |f, value, end| {
+                ["invoke", end]
+                    .map(|step| json!({"process": 0, "type": step, "f": f, "value": value, "code": "500"}))
+            };
+            match letter {
+                'k' => events.push(kill("install")),
+                'h' => events.push(kill("heal")),
+                'a' => events.extend(operation("add", json!(element), "ok")),
+                'r' => events.extend(operation("read", json!([]), "ok")),
+                _ => events.extend(operation("read", json!(null), "fail")),
+            }
+        }
+        let pace = SECOND / 20;
+        let end = events.len() as u64 * pace;
+        let mut lines = String::new();
+        for (at, mut event) in (0..).zip(events) {
+            event["time"] = json!(at * pace);
+            lines += &format!("{event}\n");
+        }
+        let history = history(&lines);
+        let layout = ClientLayout { addresses: vec!["api-1".to_owned()], clients: 1, op_timeout: SECOND };
+        (Ledger::at(end, &history, &NemesisLog::of(&history), layout), end)
+    }
+
+    #[test]
+    fn no_pass_lacks_new_connections_although_a_part_was_open_until_the_limit() {
+        for (reads, connects_anew) in [(format!("rxrxr{}", "ar".repeat(11)), true), ("ax".repeat(40), false)]
+        {
+            let (ledger, after_limit) = ledger_of(&format!("{}kha{reads}", "aaaaaar".repeat(10)));
+            let questions = Questions {
+                exempt: &[],
+                rate: 100.0,
+                time_limit: Duration::from_secs(4),
+                doubts_reads: true,
+                doubts_connections: true,
+            };
+            let mut asking = Asking::new(questions, Duration::from_secs(6), 0);
+            assert!(ledger.is_open(Demands::Answer, &[], after_limit), "{reads}");
+            let mut seen = ClientsSeen::default();
+            let mut needs = std::iter::from_fn(|| asking.next(&ledger, after_limit, &mut seen)).take(100);
+            assert_eq!(
+                needs.any(|need| matches!(need, PartsNeed::NewConnections { .. })),
+                connects_anew,
+                "{reads}"
+            );
+        }
     }
 }
