@@ -12,7 +12,7 @@ from pathlib import Path
 
 from operators.case import HOST
 
-WAIT_SECONDS = 40
+WAIT_SECONDS = 120
 POLL_SECONDS = 0.05
 # The kernel kills the child when the thread that started it ends, even if the driver gets SIGKILL.
 TIED_TO_DRIVER = ["setpriv", "--pdeathsig", "KILL"]

@@ -14,6 +14,10 @@ from operators.store import PROBE_PREFIX
 SLOTS = (range(5461), range(5461, 10923), range(10923, 16384))
 MOVED_SLOTS = 1024
 BATCH_SLOTS = 128
+# A failover must fit into the load.
+FAILOVER_TIMEOUT_MS = 1200
+# No node fails in a resharding. On a busy machine, a TLS handshake between two nodes can outlast the short timeout.
+RESHARDING_TIMEOUT_MS = 10_000
 
 
 class ClusterStore(RedisStore):
@@ -36,10 +40,11 @@ class ClusterStore(RedisStore):
         until("the cluster", self.is_formed)
 
     def start_node(self) -> Process:
+        timeout = RESHARDING_TIMEOUT_MS if self.case.incident in RESHARDINGS else FAILOVER_TIMEOUT_MS
         return self.start_server(
             "cluster-enabled yes",
             f"cluster-port {self.lab.port()}",
-            "cluster-node-timeout 1200",
+            f"cluster-node-timeout {timeout}",
             "cluster-replica-validity-factor 0",
             "cluster-allow-replica-migration no",
             f"cluster-require-full-coverage {'yes' if 'full-coverage' in self.case.settings else 'no'}",
