@@ -34,6 +34,9 @@ from operators.trial import Trial, perform
 
 # Together they have every topology, front and kind of certificate. Choose them again when the draws change.
 SAMPLE = (1, 5, 8, 10, 17, 19, 23, 42, 43, 47, 49, 50, 61, 155, 174, 180)
+# A stalled machine rightly makes a run unknown, and so few cases measure no rate. The nightly judges that. The sample
+# fails only if unknown has become a usual answer.
+UNKNOWN_SHARE_OF_SAMPLE = 0.25
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -90,11 +93,11 @@ def run_cases(cases: list[Case], arguments: argparse.Namespace) -> list[Trial]:
     return trials
 
 
-def has_passed(trials: list[Trial]) -> bool:
+def has_passed(trials: list[Trial], unknown_share: float) -> bool:
     grades = [trial.grade for trial in trials]
     if any(trial.complaints for trial in trials):
         return False
-    return set(grades) <= {RIGHT, UNDECIDED} and grades.count(UNDECIDED) <= UNKNOWN_SHARE * len(trials)
+    return set(grades) <= {RIGHT, UNDECIDED} and grades.count(UNDECIDED) <= unknown_share * len(trials)
 
 
 def main() -> int:
@@ -113,7 +116,7 @@ def main() -> int:
     if arguments.sample and not any(trial.truth.is_harmed for trial in trials):
         print("No case of the sample had harm, so the incidents or the oracle no longer work.")
         return 1
-    return 0 if has_passed(trials) else 1
+    return 0 if has_passed(trials, UNKNOWN_SHARE_OF_SAMPLE if arguments.sample else UNKNOWN_SHARE) else 1
 
 
 if __name__ == "__main__":
