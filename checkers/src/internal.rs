@@ -39,6 +39,8 @@ pub use crate::invariants::jobs::untimed::WORKER_TEST;
 #[cfg(feature = "invariants")]
 pub use crate::invariants::jobs::{JobPromise, Jobs};
 #[cfg(feature = "linearizability")]
+pub use crate::objects::linearizability::blame::with_blame;
+#[cfg(feature = "linearizability")]
 pub use crate::objects::linearizability::unwritten::not_yet_written;
 pub use crate::record::history::run::is_of_run;
 #[cfg(feature = "registry")]

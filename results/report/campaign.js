@@ -8,12 +8,12 @@ import {actionButton, badge, banner, card, commandBox, knownEntries, linkButton}
 /** @typedef {import("./widgets.js").Tone} Tone */
 /** @typedef {{name: string, category: string, report: ?string, finding?: Finding}} SuiteRun */
 /**
- * @typedef {{rank: number, fails: boolean, defect: unknown, title: string, caption: string, sentence: string, promise: ?string, further: string[],
+ * @typedef {{rank: number, fails: boolean, defect: string, title: string, caption: string, sentence: string, promise: ?string, further: string[],
  *   others: [SuiteRun, string][], folder: ?string, rerun: string, entries: ?string}} Finding
  */
 /**
  * @typedef {{name: string, command: string, promise: ?string, precedent: string, expected: string, exit_code: number, status: string, share: string,
- *   seconds: ?number, took: number, found: string, known: {anomaly: string, until: string, link: string}[], notes: string[], earlier: string,
+ *   skip_reason: ?string, seconds: ?number, took: number, found: string, known: {anomaly: string, until: string, link: string}[], notes: string[], earlier: string,
  *   runs: SuiteRun[], controls: SuiteRun[], omitted: number}} Case
  */
 /**
@@ -81,7 +81,7 @@ function byDefect(results) {
   /** @type {Map<string, Result[]>} */
   const defects = new Map();
   for (const result of results) {
-    const key = JSON.stringify([result.one.name, result.run.category, result.finding.defect]);
+    const key = JSON.stringify([result.one.name, result.finding.defect]);
     const same = defects.get(key) ?? [];
     same.push(result);
     defects.set(key, same);
@@ -98,6 +98,8 @@ function seedList(results) {
 /** @param {Result} result @param {Result[]} same all runs with its defect */
 function runResult({one, run, finding}, same = []) {
   const files = finding.folder ? " · no report; the files are in " + finding.folder : " · the files were not kept";
+  // One run can need an entry that the others of its defect do not.
+  const entries = new Set([finding, ...same.map(result => result.finding)].flatMap(({entries}) => entries?.split("\n\n") ?? []));
   return el("article", {class: "run-result"},
     el("div", {class: "run-head"}, categorySign(run.category), el("h3", {}, finding.title),
       run.report && linkButton("Open report", reportLink(one, run.report), {class: "primary no-print"})),
@@ -108,7 +110,7 @@ function runResult({one, run, finding}, same = []) {
     finding.further.length > 0 && el("p", {class: "small"}, finding.further.join(" ")),
     finding.others.map(([other, line]) => el("p", {class: "small"}, runCell(one, other), " Another attempt: ", line)),
     commandBox(finding.rerun),
-    finding.entries && knownEntries(finding.entries));
+    entries.size > 0 && knownEntries([...entries].join("\n\n")));
 }
 
 /** A case that does not pass although none of its runs failed. @param {Case} one */
@@ -173,7 +175,7 @@ function caseRow(one, hasTrend) {
     el("td", {class: "names"}, wrappable(one.expected)), el("td", {}, one.found),
     el("td", {class: "number"}, one.seconds === null ? null : one.seconds.toFixed(1) + " s"),
     el("td", {class: "number"}, one.took > 0 ? one.took.toFixed(1) + " s" : null),
-    el("td", {class: "runs wide"}, el("div", {class: "cells"}, one.runs.map(run => runCell(one, run)), one.controls.length > 0 && note("control"),
+    el("td", {class: "runs wide"}, one.skip_reason ?? el("div", {class: "cells"}, one.runs.map(run => runCell(one, run)), one.controls.length > 0 && note("control"),
       one.controls.map(run => runCell(one, run)), one.omitted > 0 && note(plural(one.omitted, "more run") + " in results.json"))),
     hasTrend && el("td", {class: "wide"}, one.earlier));
   link.addEventListener("click", event => {

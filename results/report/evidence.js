@@ -79,7 +79,8 @@ function operationTable(data, operations, proof) {
   const columns = [{head: "Operation", wide: true}, ...["Client", "Node", "Outcome", "Sent", "Answered", "Sent (UTC)"].map(head => ({head}))];
   const rows = operations.map((op, n) => {
     const node = answeringNode(data, op);
-    const worded = proof.comparison && proof.scene?.operations.find(it => it.call === op.call)?.text;
+    const isUnderLock = proof.scene?.holds && op.f === "write";
+    const worded = (proof.comparison || isUnderLock) && proof.scene?.operations.find(it => it.call === op.call)?.text;
     return [
       [naming && el("b", {}, `${naming}${naming === "T" ? n + 1 : op.call} `), el("code", {}, shortened(worded || action(op)))],
       String(clientOf(data, op.process)), node && shortened(node, 30), OUTCOME_LABELS[op.fate], eventLink(data, op, op.call, precision),

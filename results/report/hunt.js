@@ -19,7 +19,7 @@ function relatedList(also) {
   const item = (/** @type {Related} */ {title, fingerprint, runs, folder}) => el("li", {},
     folder ? el("a", {href: folder + "/run/report.html"}, title) : title, " ",
     el("span", {class: "small muted"}, el("code", {}, fingerprint), " · " + plural(runs, "run")));
-  return [el("p", {}, el("b", {}, "Probably the same defect:")), el("ul", {class: "related"}, also.map(item))];
+  return el("details", {}, el("summary", {}, `${plural(also.length, "other symptom")}, probably of the same defect`), el("ul", {class: "related"}, also.map(item)));
 }
 
 /** @param {Finding} finding */
@@ -30,8 +30,8 @@ function findingResult({title, fingerprint, sentence, remark, sign, caveat, entr
       folder && [linkButton("ISSUE.md", folder + "/ISSUE.md", {class: "no-print"}), linkButton("Open report", folder + "/run/report.html", {class: "primary no-print"})]),
     el("p", {class: "small muted"}, el("code", {}, fingerprint), " · " + [remark, frequency].filter(Boolean).join(" · ")),
     el("p", {}, el("b", {}, "First run: "), sentence), caveat && el("p", {}, caveat), commandBox(rerun),
-    also.length > 0 && relatedList(also),
     shrunk && el("p", {}, el("b", {}, "Shrinking: "), shrunk),
+    also.length > 0 && relatedList(also),
     entries && knownEntries(entries));
 }
 

@@ -1,4 +1,4 @@
-// The limits that a run has exceeded and the events of its servers, as the plots draw them.
+// The limits that a run has exceeded, the events of its servers and its skipped faults, as the plots draw them.
 
 import {secondsLabel} from "./charts/scales.js";
 
@@ -51,4 +51,14 @@ export function serverMoments(data) {
   /** @type {ServerEvent[]} */
   const all = data.overview.server_events;
   return all.filter(event => ["restarted", "changed-role"].includes(event.kind)).map(({time, text}) => ({at: time / 1e9, text, color: "--ink"}));
+}
+
+/** Skipped faults are drawn only in a run without a verdict, which they can explain. @param {Run} data */
+export function skippedBands(data) {
+  return data.explanation.outcome === "unknown" ? data.bands.filter(band => band.outcome === "skipped") : [];
+}
+
+/** @param {Run} data @returns {Incident[]} */
+export function skippedFaults(data) {
+  return skippedBands(data).map(({from, label, color, reason}) => ({from, to: from, label: label + " skipped", color, note: reason ?? "No reason was recorded"}));
 }

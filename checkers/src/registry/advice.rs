@@ -7,6 +7,8 @@ pub struct System {
     pub has_replicas: bool,
     /// Whether its servers may keep data on disk.
     pub has_disk: bool,
+    /// Whether it is known to have leaders.
+    pub has_leaders: bool,
 }
 
 /// Words that follow `check`. Each pair has those for a system without a disk, and those for one with a disk.
@@ -14,11 +16,13 @@ pub struct System {
 pub(super) struct Advice {
     alone: [&'static str; 2],
     replicated: [&'static str; 2],
+    /// Replaces `replicated` for a system with leaders.
+    led: Option<&'static str>,
 }
 
 /// Returns advice that fits every system.
 pub(super) const fn check(what: &'static str) -> Advice {
-    Advice { alone: [what; 2], replicated: [what; 2] }
+    Advice { alone: [what; 2], replicated: [what; 2], led: None }
 }
 
 impl Advice {
@@ -26,7 +30,14 @@ impl Advice {
         Advice { alone: [what; 2], ..self }
     }
 
+    const fn with_leaders(self, what: &'static str) -> Self {
+        Advice { led: Some(what), ..self }
+    }
+
     pub(super) fn fitting(&self, system: System) -> &'static str {
+        if let Some(led) = self.led.filter(|_| system.has_replicas && system.has_leaders) {
+            return led;
+        }
         let pair = if system.has_replicas { self.replicated } else { self.alone };
         pair[usize::from(system.has_disk)]
     }
@@ -43,15 +54,18 @@ pub(super) const SAFE_WRITES: Advice = Advice {
         "that a write reaches enough replicas before it is acknowledged, or is sent again until it has",
         "that a write is on disk and on enough replicas before it is acknowledged",
     ],
+    led: None,
 };
 pub(super) const ATOMIC_UPDATES: Advice =
-    check("that the comparison and the write of an update are one atomic step on one leader")
+    check("that the comparison and the write of an update are one atomic step across all replicas")
+        .with_leaders("that the comparison and the write of an update are one atomic step on one leader")
         .on_one_node("that the comparison and the write of an update are one atomic step");
 pub(super) const FAILED_WRITES: Advice = check(
     "that a write is reported as failed only if it cannot take effect, and is visible only after its commit",
 );
 pub(super) const ONE_ORDER: Advice =
-    check("which node applied each of these operations, and whether two nodes led at once")
+    check("which node answered each of these operations, and what it knew at that time")
+        .with_leaders("which node applied each of these operations, and whether two nodes led at once")
         .on_one_node("whether each of these operations takes effect in one atomic step before its answer");
 pub(super) const RETRIES: Advice =
     check("whether a request that is retried or delivered again is applied twice");
@@ -59,7 +73,7 @@ pub(super) const ORIGIN: Advice =
     check("where the value came from: an earlier run, a failed request, another key or damaged data");
 pub(super) const POSITIONS: Advice =
     check("whether a consumer's position moves past messages that it did not receive");
-pub(super) const KEPT_JOBS: Advice = Advice { alone: LATE_ACKS, replicated: LATE_ACKS };
+pub(super) const KEPT_JOBS: Advice = Advice { alone: LATE_ACKS, replicated: LATE_ACKS, led: None };
 const LATE_ACKS: [&str; 2] = [
     "that the broker keeps a job from the moment it hands it out until the work is done, and that its persistence \
      keeps every job that it accepted",
@@ -67,13 +81,17 @@ const LATE_ACKS: [&str; 2] = [
      to disk before it accepts it",
 ];
 pub(super) const DROPPED_EVENTS: Advice =
-    check("whether the server drops events for a slow watcher or during a change of leader")
+    check("whether the server drops events for a slow watcher or during a failover")
+        .with_leaders("whether the server drops events for a slow watcher or during a change of leader")
         .on_one_node("whether the server drops events for a slow watcher");
 pub(super) const RESUMING: Advice =
     check("at which revision a watch resumes, and whether its node has that revision");
 pub(super) const OVERTAKING: Advice =
     check("whether a retry or a reconnection lets a later message overtake an earlier one");
 pub(super) const ONE_LOG: Advice = check(
+    "whether two nodes wrote at the same place, or a node truncated entries that clients had seen",
+)
+.with_leaders(
     "whether two leaders wrote at the same place, or a new leader truncated entries that clients had seen",
 )
 .on_one_node("whether two writes can get the same place, or entries that clients had seen can be truncated");
@@ -103,8 +121,9 @@ pub(super) const TOKENS: Advice = Advice {
         "that the counter of tokens survives a failover",
         "that the counter of tokens survives a restart and a failover",
     ],
+    led: None,
 };
-pub(super) const TERMS: Advice = Advice { alone: VOTES, replicated: VOTES };
+pub(super) const TERMS: Advice = Advice { alone: VOTES, replicated: VOTES, led: None };
 const VOTES: [&str; 2] = [
     "that a node votes once in each term, and never returns to an earlier term",
     "that a node has its term and its vote on disk before it answers",

@@ -525,13 +525,17 @@ mod tests {
         for row in TABLE.iter().chain(FAMILIES) {
             let name = row.listed.name;
             for has_disk in [false, true] {
-                let advice = row.advice(System { has_replicas: false, has_disk });
+                let advice = row.advice(System { has_replicas: false, has_disk, has_leaders: true });
                 let of_several = ["replica", "leader", "failover", "nodes", "which node"];
                 assert!(of_several.iter().all(|word| !advice.contains(word)), "{name}: {advice}");
             }
             for has_replicas in [false, true] {
-                let advice = row.advice(System { has_replicas, has_disk: false });
+                let advice = row.advice(System { has_replicas, has_disk: false, has_leaders: true });
                 assert!(!advice.contains("disk") && !advice.contains("restart"), "{name}: {advice}");
+            }
+            if !name.contains("leader") {
+                let advice = row.advice(System { has_replicas: true, has_disk: true, has_leaders: false });
+                assert!(!advice.contains("leader") && !advice.contains(" led "), "{name}: {advice}");
             }
         }
     }

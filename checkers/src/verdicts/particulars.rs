@@ -39,6 +39,8 @@ pub struct Particulars {
     pub job: Option<i64>,
     /// The positions of the workers' reports that show the violation, in order.
     pub reports: Vec<usize>,
+    /// The invocations of the operations whose answers may be wrong, the likeliest first.
+    pub suspects: Vec<usize>,
 }
 
 /// Whether the last read of a replica has the lost data.
@@ -116,8 +118,8 @@ impl Particulars {
         for read in &mut self.final_reads {
             read.call = position(read.call);
         }
-        for report in &mut self.reports {
-            *report = position(*report);
+        for at in self.reports.iter_mut().chain(&mut self.suspects) {
+            *at = position(*at);
         }
     }
 
@@ -144,6 +146,7 @@ impl Particulars {
             final_reads: list("final_reads").filter_map(answer).collect(),
             job: entry["job"].as_int(),
             reports: list("reports").filter_map(position).collect(),
+            suspects: list("suspects").filter_map(position).collect(),
         }
     }
 }

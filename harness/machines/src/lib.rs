@@ -13,6 +13,7 @@
 //! | [`interrupt`] | Ctrl-C handling |
 //! | [`exit`] | exit codes |
 //! | [`output`] | prints to the terminal |
+//! | [`temporary`] | temporary files and directories |
 
 // For `nodes::fake`.
 #[cfg(test)]
@@ -28,3 +29,4 @@ pub mod interrupt;
 pub mod nodes;
 pub mod output;
 pub mod sandbox;
+pub mod temporary;

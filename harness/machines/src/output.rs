@@ -1,10 +1,13 @@
 //! Prints to standard output and standard error.
 //!
 //! Use these functions instead of `println!`, which panics if a reader such as `head` closes the pipe. A
-//! closed pipe must neither abort a run nor change its exit code.
+//! closed pipe must neither abort a run nor change its exit code. They also escape the
+//! [commands of CI runners](runner_commands).
+
+pub mod runner_commands;
 
 use std::fmt::Display;
-use std::io::{ErrorKind, IsTerminal, Write};
+use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::fd::AsRawFd;
 
 pub use model::text::rough_time;
@@ -17,7 +20,11 @@ const COLUMNS: usize = 80;
 
 /// Prints a line to standard output.
 pub fn out(line: impl Display) {
-    match writeln!(std::io::stdout(), "{line}") {
+    print_out(&line.to_string());
+}
+
+fn print_out(line: &str) {
+    match writeln!(std::io::stdout(), "{}", runner_commands::escape(line)) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             err(format_args!("error: cannot write to standard output: {error}"));
         }
@@ -27,7 +34,52 @@ pub fn out(line: impl Display) {
 
 /// Prints a line to standard error.
 pub fn err(line: impl Display) {
-    let _ = writeln!(std::io::stderr(), "{line}");
+    let _ = Log.write_all(format!("{line}\n").as_bytes());
+}
+
+/// Standard error, for a logger that writes whole lines.
+pub struct Log;
+
+impl Write for Log {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(runner_commands::escape(&String::from_utf8_lossy(lines)).as_bytes())?;
+        Ok(lines.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Standard output, for JSON Lines or EDN. It holds back the last line until that is whole, or is flushed.
+#[derive(Default)]
+pub struct Data {
+    pending: Vec<u8>,
+}
+
+impl Data {
+    fn print(&mut self, length: usize) -> io::Result<()> {
+        let lines = String::from_utf8_lossy(&self.pending[..length]);
+        let printed = io::stdout().write_all(runner_commands::escape_in_strings(&lines).as_bytes());
+        self.pending.drain(..length);
+        printed
+    }
+}
+
+impl Write for Data {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let held = self.pending.len();
+        self.pending.extend_from_slice(bytes);
+        if let Some(end) = bytes.iter().rposition(|byte| *byte == b'\n') {
+            self.print(held + end + 1)?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.print(self.pending.len())?;
+        io::stdout().flush()
+    }
 }
 
 /// Prints a message to standard error. A terminal gets it wrapped, and a log gets whole lines to search.
@@ -119,7 +171,7 @@ pub fn print_error(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
 pub fn print_json(value: &impl serde::Serialize) -> Exit {
     match serde_json::to_string_pretty(value) {
         Ok(text) => {
-            out(text);
+            out(runner_commands::escape_in_strings(&text));
             Exit::Valid
         }
         Err(error) => print_error(Exit::HarnessFailure, &format_args!("cannot write JSON: {error}")),

@@ -49,7 +49,7 @@ pub fn bench(args: &BenchArgs) -> Exit {
 fn measure_disk() -> Result<(), AnyError> {
     sandbox::enter(&sandbox::Options::default())?;
     let dir = std::env::temp_dir().join(format!("stormglass-bench-{}", std::process::id()));
-    std::fs::create_dir_all(&dir)?;
+    std::fs::create_dir_all(&dir).map_err(|error| machines::temporary::unwritable(&error))?;
     let (compared, armed) = (disk::bench::compare(&dir), disk::internal::measure_armed(&dir));
     std::fs::remove_dir_all(&dir)?;
     let ((plain, layered), armed) = (compared?, armed?);
@@ -73,7 +73,7 @@ fn measure(
     concurrency: u32,
 ) -> Result<(), AnyError> {
     let dir = std::env::temp_dir().join(format!("stormglass-bench-{}", std::process::id()));
-    std::fs::create_dir_all(&dir)?;
+    std::fs::create_dir_all(&dir).map_err(|error| machines::temporary::unwritable(&error))?;
     let path = dir.join("history.jsonl");
     let result = (|| {
         let recorder = Arc::new(Recorder::create(&path)?);

@@ -7,7 +7,7 @@ use checkers::formats::edn;
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::{History, Value};
 use machines::exit::Exit;
-use machines::output::print_error;
+use machines::output::{self, print_error};
 
 use crate::commands::check::file::{self, Input};
 use crate::commands::cli::{ConvertArgs, OutputFormat};
@@ -20,7 +20,7 @@ pub fn convert(args: &ConvertArgs) -> Exit {
         Err(error) => return print_error(Exit::BadInput, &error),
     };
     let written = match &args.out {
-        None => write(&mut io::stdout().lock(), &history, args.to),
+        None => write(&mut output::Data::default(), &history, args.to),
         Some(path) => File::create(path).and_then(|mut file| write(&mut file, &history, args.to)),
     };
     match written {
@@ -78,7 +78,7 @@ fn of_key(history: &History, key: &str) -> Result<History, Box<dyn std::error::E
     Ok(builder.finish())
 }
 
-fn write(out: &mut impl Write, history: &History, format: OutputFormat) -> io::Result<()> {
+fn write(out: &mut dyn Write, history: &History, format: OutputFormat) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(1 << 20, out);
     match format {
         OutputFormat::Edn => edn::write_history(&mut out, history)?,

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use machines::exit::Exit;
+use machines::output::runner_commands;
 
 use super::{
     agent, bench, check, clean, confirm, convert, doctor, drive, explain, explore, hunt, list, maelstrom,
@@ -23,8 +24,9 @@ pub fn main() -> ExitCode {
             let exit = if error.use_stderr() { Exit::BadInput } else { Exit::Valid };
             let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
             let masked = crate::engine::secrets::message_without_secrets(&error.to_string(), &words);
-            let _ = match error.use_stderr() && masked != error.to_string() {
-                true => std::io::stderr().write_all(masked.as_bytes()),
+            let shown = runner_commands::escape(&masked);
+            let _ = match error.use_stderr() && shown != error.to_string() {
+                true => std::io::stderr().write_all(shown.as_bytes()),
                 false => error.print(),
             };
             return exit.into();

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::Path;
 
 use machines::exit::Exit;
-use machines::output::{self, print_error};
+use machines::output::{self, print_error, runner_commands};
 use results::explanation::{BriefFormat, Explanation, brief_of_suite};
 use results::internal::{HUNT, Hunt};
 use results::overview::Overview;
@@ -21,7 +21,11 @@ pub fn explain(args: &ExplainArgs) -> Exit {
     let width = output::width(&std::io::stdout());
     match brief(&args.run, if args.json { BriefFormat::Json } else { BriefFormat::Text(width) }) {
         Ok(text) => {
-            output::out(text);
+            output::out(if args.json {
+                runner_commands::escape_in_strings(&text)
+            } else {
+                text.as_str().into()
+            });
             Exit::Valid
         }
         Err(error) => print_error(Exit::BadInput, &error),

@@ -10,6 +10,7 @@ use thiserror::Error;
 use workloads::Workload;
 use workloads::nearest::did_you_mean;
 
+use super::file_kind::FileKind;
 use super::{chart_overview, compose_overview};
 use crate::faults::schedule::read::ScheduleError;
 use crate::faults::spec::FaultError;
@@ -79,8 +80,11 @@ pub(crate) fn target_by_name(name: &str) -> Result<Arc<dyn Adapter>, PlanError> 
         return Err(PlanError::Bad(compose_overview::explain(name)));
     }
     if is_file_name(name) {
-        return targets::internal::load_target(Path::new(name))
-            .map_err(|error| PlanError::Bad(error.to_string()));
+        let file = Path::new(name);
+        return targets::internal::load_target(file).map_err(|error| match FileKind::of_file(file) {
+            Some(kind @ FileKind::Suite) => PlanError::Bad(format!("{name}: {}", kind.advice(file))),
+            _ => PlanError::Bad(error.to_string()),
+        });
     }
     targets::internal::built_in_target(name).ok_or_else(|| {
         let all = targets::internal::built_in_targets();

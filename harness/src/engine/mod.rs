@@ -5,6 +5,7 @@
 //! | `perform` | **start here**: the one function that performs a run |
 //! | `flags` | the flags that describe a run |
 //! | `lookup`, `secrets` | finds targets and workloads by name; masks passwords in arguments |
+//! | `file_kind` | tells suite files from target files |
 //! | `plan` | the validated settings of a run; `plan.json` |
 //! | `patience` | the longer waits that a hunt grants its runs |
 //! | `inputs` | copies of the user's files, which a stored run keeps |
@@ -42,6 +43,7 @@ pub mod check;
 pub(crate) mod compose_overview;
 pub(crate) mod deployment;
 pub mod doctor;
+pub(crate) mod file_kind;
 pub(crate) mod flags;
 pub(crate) mod gather;
 pub(crate) mod inputs;

@@ -225,7 +225,10 @@ fn tick(shared: &Shared) {
             }
         }
         match &shared.bar {
-            Some(bar) => bar.set_message(status.live(output::width(&std::io::stderr()))),
+            Some(bar) => {
+                let line = status.live(output::width(&std::io::stderr()));
+                bar.set_message(output::runner_commands::escape(&line).into_owned());
+            }
             None => output::note(&status.plain()),
         }
     }

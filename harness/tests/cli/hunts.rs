@@ -346,3 +346,30 @@ fn bad_input_is_refused_before_the_first_run() {
     }
     assert!(!project.join("runs").exists());
 }
+
+#[test]
+fn a_finding_with_many_symptoms_is_printed_once() {
+    let dir = TestDir::new();
+    let words = format!("hunt {LOSES_WRITES} {SIMULATED} {SMALL} -w set --first --json");
+    let mut hunt = execute(dir.path(), &words).with_code(1).json();
+    let lead = hunt["findings"][0].clone();
+    let symptom = |number| {
+        let mut finding = lead.clone();
+        finding["fingerprint"] = format!("assertion: symptom {number}").into();
+        finding["beside"] = lead["fingerprint"].clone();
+        finding["folder"] = Json::Null;
+        finding
+    };
+    hunt["findings"] = [lead.clone()].into_iter().chain((1..15).map(symptom)).collect();
+    let stored = dir.path().join(hunt["directory"].as_str().unwrap());
+    fs::write(stored.join("hunt.json"), hunt.to_string()).unwrap();
+
+    let printed = execute(dir.path(), "merge runs --out all").with_code(1).stdout;
+    let unwrapped = Vec::from_iter(printed.split_whitespace()).join(" ");
+    for part in ["1 finding", "[[known]]", "and 11 more", "14 more from all/summary.md", "all/findings/"] {
+        assert_eq!(unwrapped.matches(part).count(), 1, "{part} in\n{printed}");
+    }
+    let summary = fs::read_to_string(dir.path().join("all/summary.md")).unwrap();
+    let (open, folded) = summary.split_once("<details>").unwrap();
+    assert_eq!([open, folded].map(|text| text.matches("[[known]]").count()), [1, 14], "{summary}");
+}

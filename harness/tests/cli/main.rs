@@ -5,15 +5,16 @@
 //! | [`program`] | helpers that start the binary and detect leaks |
 //! | [`fixtures`] | Redis and etcd servers that tests start themselves |
 //! | [`live`] | the label of the tests that start real nodes or servers |
-//! | `arguments` | errors for invalid arguments |
+//! | `arguments`, `other_tools` | errors for invalid arguments; hints for the flags of other tools |
 //! | `check`, `check_limits` | checking history files |
 //! | `check_options` | options of `check`, initial states, and what `check` stores |
 //! | `evidence` | the tables and pictures of violations |
 //! | `explain`, `blame` | the explanation of a result, and the command that prints it; the fault that it names |
+//! | `wrong_answers` | the operation that an explanation blames, measured with seeded bugs |
 //! | `files` | file encodings and size limits |
 //! | `listings` | `list`, `doctor` and the help |
 //! | `suite` | scenarios shared by all backends |
-//! | `hostile` | escaping of untrusted text |
+//! | `hostile`, `pipeline_text` | escaping of untrusted text, and of commands to CI runners |
 //! | `run` | complete runs and their files |
 //! | `simulation`, `textbook` | `explore`, exact replay, and the built-in systems in simulation |
 //! | `shrinking` | `shrink`, `confirm`, and runs that end at a proof |
@@ -97,9 +98,11 @@ mod manual_tables;
 mod membership;
 mod model_programs;
 mod nodes;
+mod other_tools;
 #[path = "../../../checkers/tests/suite/outside.rs"]
 mod outside;
 mod pacing;
+mod pipeline_text;
 mod program;
 mod reference;
 mod reports;
@@ -134,3 +137,4 @@ mod verdicts;
 mod versions;
 mod workload_files;
 mod workload_programs;
+mod wrong_answers;

@@ -95,7 +95,7 @@ fn a_removal_that_fails_and_then_takes_effect_is_undone() {
     let flags = SHORT.replace("-t 3s", "-t 15s");
     let target = store(&dir, &format!("{remove}\nwithin = 3"));
     let ended = finish(dir.run(&format!("{target} -f membership:replace {flags}")));
-    assert_says(ended.with_code(2), "held: consistent, recovered");
+    assert_says(ended.with_code(2), "Data was consistent, the system recovered");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn several_late_removals_are_undone() {
     let target = store(&dir, &format!("{remove}\nwithin = 3"));
     let ended =
         finish(dir.run(&format!("{target} -f membership:replace {}", SHORT.replace("-t 3s", "-t 10s"))));
-    assert_says(ended, "held: consistent, recovered");
+    assert_says(ended, "Data was consistent, the system recovered");
 }
 
 #[test]

@@ -106,7 +106,11 @@ fn live_two_nights_have_a_trend_and_each_run_is_listed_once() {
     run("merge v --campaign n1 --previous m1 --out m1", 0);
     assert_failures(&junit("m1"), &[]);
 
-    for summary in [shard(2, 1, "invalid", 1), run("merge v --campaign n2 --previous m1 --out m2", 1)] {
+    let of_shard = (shard(2, 1, "invalid", 1), "v/suite-s-n2-shard-1-of-2");
+    let of_merge = (run("merge v --campaign n2 --previous m1 --out m2", 1), "m2");
+    for (printed, folder) in [of_shard, of_merge] {
+        assert!(printed.contains("Newly failing: a"), "{printed}");
+        let summary = std::fs::read_to_string(dir.path().join(folder).join("summary.md")).unwrap();
         assert!(
             summary.contains("Newly failing: `a`") && summary.matches("| n1 |").count() == 1,
             "{summary}"

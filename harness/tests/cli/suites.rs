@@ -47,7 +47,11 @@ fn live_suite_reports_expected_unexpected_and_skipped_cases() {
         command.args(more).arg("--out").arg(dir.out());
         finish(command)
     };
-    let table = suite(&file, &[]).with_code(2).stdout;
+    let printed = suite(&file, &[]).with_code(2).stdout;
+    let reason = "– absent  skipped: cannot find `no-such-program`; install the package `a-package`\n";
+    assert!(printed.contains(reason) && printed.matches("no-such-program").count() == 1, "{printed}");
+    let stored = dir.out().join("suite-three");
+    let table = fs::read_to_string(stored.join("summary.md")).unwrap();
     for row in [
         "| ✓ | `sound` | 2 of 2 |",
         "| ✓ | `broken` | 1 of 1 |",
@@ -56,8 +60,6 @@ fn live_suite_reports_expected_unexpected_and_skipped_cases() {
     ] {
         assert!(table.contains(row), "{row} is missing in\n{table}");
     }
-    let stored = dir.out().join("suite-three");
-    assert!(table.contains(fs::read_to_string(stored.join("summary.md")).unwrap().trim_end()));
     assert_eq!(fs::read_to_string(stored.join("finished.jsonl")).unwrap().lines().count(), 4);
     let kept = fs::read_dir(stored.join("runs/raft-kv-register")).unwrap();
     let kept = kept.flatten().filter(|run| run.file_name() != "latest").count();
@@ -82,6 +84,44 @@ fn live_suite_reports_expected_unexpected_and_skipped_cases() {
     }
     assert!(summary.contains(own["explanation"]["title"].as_str().unwrap()), "{summary}");
     assert!(summary.contains(&format!("]({folder}/report.html)")) && !summary.contains("--out"), "{summary}");
+}
+
+/// Four seeds that all show one stale read.
+const ONE_DEFECT: &str = r#"
+title = "One defect"
+
+[[case]]
+name = "leader-reads"
+run = "raft-kv --backend simulated -n 3 -t 6s -r 50 --faults partition@primaries --bug raft.leader-reads-locally"
+expect = "valid"
+runs = 4
+"#;
+
+#[test]
+fn a_pipe_gets_each_defect_once_with_paths_that_open_even_without_a_temporary_directory() {
+    let dir = TestDir::new();
+    dir.file("one.toml", ONE_DEFECT);
+    for words in ["suite one.toml", "suite one.toml --campaign c --out shards", "merge shards"] {
+        let mut command = stormglass(words.split(' '));
+        command.current_dir(dir.path()).env("TMPDIR", "/absent").env("GITHUB_STEP_SUMMARY", "job.md");
+        command.env_remove("COLUMNS");
+        let printed = finish(command).with_code(1).stdout;
+        assert!(printed.starts_with("One defect\n") && !printed.contains("```"), "{printed}");
+        let path = |label: &str| {
+            let path = printed.lines().find_map(|line| line.strip_prefix(label)).expect(&printed);
+            dir.path().join(path.trim())
+        };
+        assert!(path("  report ").is_file() && path("results ").is_file(), "{printed}");
+
+        let summary = fs::read_to_string(path("results ").with_file_name("summary.md")).unwrap();
+        let job = dir.path().join("job.md");
+        for text in [&printed, &summary, &fs::read_to_string(&job).unwrap()] {
+            for part in ["Stale read on key", "[[known]]", "4 runs: seed 1, seed 2, seed 3, seed 4"] {
+                assert_eq!(text.matches(part).count(), 1, "{part} in\n{text}");
+            }
+        }
+        fs::remove_file(job).unwrap();
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@ use crate::program::{
     LIMIT, Running, TestDir, finish, refuse_system_call, send, skip_missing, stormglass, wait_until,
 };
 
+mod hardened;
 mod shared_memory;
 
 fn confined(mut command: Command) -> Command {

@@ -2,6 +2,8 @@
 
 import {faultColor} from "../colors.js";
 import {clockText} from "../data.js";
+import {count} from "../dom.js";
+import {skippedBands} from "../incidents.js";
 import {hashOf} from "../view.js";
 import {naturalOrder} from "../widgets.js";
 import {fromTo} from "./labels.js";
@@ -90,4 +92,19 @@ export function clusterRows(data, scale) {
     row("Crash", crashes.filter(isShown)),
     row("Leader", reigns.flatMap(reign => leaderMarks(data, reign, reigns)).filter(isShown)),
   ];
+}
+
+/** The faults that a run without a verdict has skipped, with one mark for each class. @param {Run} data @returns {import("./marks.js").Row} */
+export function skippedRow(data) {
+  const skipped = skippedBands(data);
+  const marks = [...new Set(skipped.map(band => band.class))].map(name => {
+    const bands = skipped.filter(band => band.class === name);
+    /** @param {Band} band */
+    const because = band => band.reason ? ": " + band.reason : "";
+    const parts = bands.map(band => ({kind: "attempt", from: band.from, to: band.from, detail: `The fault ${name} was skipped at ${clockText(data, band.from)}${because(band)}.`}));
+    const from = parts[0].from, to = parts[parts.length - 1].to;
+    const short = `${name} skipped${bands.length > 1 ? ` ${count(bands.length)} times` : ""}`, long = short + because(bands[0]);
+    return {kind: "skipped", from, to, parts, color: faultColor(name), labels: [long, short], hash: hashOf({t: from}), detail: `The fault ${long}, ${fromTo(data, from, to)}.`};
+  });
+  return {name: "Skipped", marks};
 }

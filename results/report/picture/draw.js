@@ -13,6 +13,8 @@ import {pictureScale} from "./scale.js";
 
 const LANE = 24;
 const BAR = 20;
+/** The height of a part that lies along the lower edge of its bar. */
+const STRIPE = 7;
 const BASELINE = 14;
 const LINE = 15;
 const ROW_SPACE = 8;
@@ -44,7 +46,8 @@ function drawMark(data, {mark, left, right, top, label}, scale) {
   const middle = top + BAR / 2, end = scale.x(mark.to);
   const parts = mark.parts?.map(part => {
     const x = scale.x(part.from), width = Math.max(2, scale.x(part.to) - x);
-    return svg("rect", {class: part.kind, x, y: top, width, height: BAR, mousemove: tooltip(data, part).mousemove});
+    const height = part.isStripe ? STRIPE : BAR;
+    return svg("rect", {class: part.kind, x, y: top + BAR - height, width, height, mousemove: tooltip(data, part).mousemove});
   });
   const missed = mark.kind === "loss" && [
     svg("path", {class: "link", d: `M${left} ${middle}H${end}`}),

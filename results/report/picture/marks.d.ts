@@ -7,6 +7,8 @@ export interface Part {
   kind: string;
   /** A sentence for the tooltip and the text version. */
   detail: string;
+  /** Covers only the lower edge of its bar, so that the parts below it stay visible. */
+  isStripe?: boolean;
 }
 
 export interface Mark extends Part {

@@ -59,6 +59,8 @@ export interface Scene {
   gap: string | null;
   values?: Values | null;
   holds?: Hold[];
+  /** The time in which a holder did nothing, if that outlasted its lease. */
+  stall?: {process: number; from: number; to: number};
   job?: Job;
   overlap?: {from: number; to: number; holders: number};
   /** An index into `data.losses`. */
@@ -82,10 +84,25 @@ export interface Losses {
   batches: {count: number; missed: number; marks: {from: number; to: number; count: number; element: string}[]}[];
 }
 
+/** The answers to some operations at one node. A span has its first time, its last time and its number of operations. */
+export interface Answers {
+  /** The first names of the operations. */
+  operations: string[];
+  served: number[][];
+  refused: number[][];
+  failed: number[][];
+  last_success: number | null;
+  failures_since: number;
+  /** How many were served, refused and failed since all faults were healed. */
+  since_healing: [number, number, number];
+}
+
 export interface Service {
   from: number;
   to: number;
   total: number;
-  /** A span has its first time, its last time and its number of operations. */
-  nodes: {node: string | null; served: number[][]; unserved: number[][]; last_success: number | null; failures_since: number}[];
+  /** `stuck` has the operations that only fail, although the node serves the others. */
+  nodes: (Answers & {node: string | null; stuck: Answers | null})[];
+  /** What has not recovered, if the rest of the service has. */
+  part: string | null;
 }

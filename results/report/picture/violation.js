@@ -65,6 +65,16 @@ function holdMark(data, hold, object) {
   };
 }
 
+/** @param {Run} data @param {NonNullable<Scene["stall"]>} stall @returns {Mark} */
+function stallMark(data, stall) {
+  const from = sceneSeconds(data, stall.from), to = sceneSeconds(data, stall.to);
+  const short = `stalls for ${milliseconds((to - from) * 1e3)}`, long = `${short}, longer than its lease`;
+  return {
+    kind: "stall", from, to, labels: [long, short], hash: hashOf({from, to}),
+    detail: `Client ${clientOf(data, stall.process)} ${long}, ${fromTo(data, from, to)}.`,
+  };
+}
+
 /** @param {Run} data @param {import("./scene.js").Losses} losses @returns {Row} */
 function lossRow(data, losses) {
   const known = losses.only_read ? "acknowledged or read" : "acknowledged";
@@ -122,6 +132,8 @@ export function violationPicture(data, evidence, limit) {
   const held = holds.map(hold => holdMark(data, hold, evidence.problem === "too-many-holders" ? "a permit" : "the lock"));
   const owners = [...holds.map(hold => hold.grant), ...operations];
   const rows = clientRows(data, [...held, ...marks].map((mark, n) => [owners[n], mark]));
+  const {stall} = scene, stalled = marks[operations.findIndex(op => op.process === stall?.process)];
+  if (stall) rows.find(row => row.marks.includes(stalled))?.marks.push(stallMark(data, stall));
   const [earlier, later] = ["contradicts", "reveals"].map(role => marks[operations.findIndex(op => op.role === role)]);
   const gap = gapMark(data, evidence, earlier, later);
   if (gap) {

@@ -6,9 +6,26 @@ import {statusBadge} from "./top.js";
 const SHORT_NAMES = new Map(Object.entries({violations: "Violations", rerun: "Run again", charts: "Charts", crashes: "Crashes", logs: "Logs"}));
 
 /** Accepts only a relative path, so that a crafted link cannot lead to another site. */
-function wayBack() {
+function addressInQuery() {
   const query = new URLSearchParams(location.search), back = query.get("back") ?? "";
-  return query.get("from") === "suite" && /^(\.\.\/)+[\w.-]+(#.*)?$/.test(back) ? el("a", {href: back}, "← Suite") : null;
+  return query.get("from") === "suite" && /^(\.\.\/)+[\w.-]+(#.*)?$/.test(back) ? back : null;
+}
+
+/**
+ * A suite keeps its runs one to three folders below its `runs`, and a merge changes that depth. So the report finds
+ * the suite from its own address. A report that was copied elsewhere has no suite to link to.
+ * @param {import("../data.js").Run} data
+ */
+function addressOfOwnSuite(data) {
+  const suite = data.context?.suite;
+  const below = /.*\/runs((?:\/[^/]+){1,3})\/report\.html$/.exec(location.pathname)?.[1];
+  return suite && below ? "../".repeat(below.split("/").length) + "index.html#case=" + encodeURIComponent(suite.case) : null;
+}
+
+/** @param {import("../data.js").Run} data */
+function wayBack(data) {
+  const href = addressInQuery() ?? addressOfOwnSuite(data);
+  return href && el("a", {href}, "← Suite");
 }
 
 /**
@@ -25,5 +42,5 @@ export function navigationBar(data, [top, ...sections]) {
   }, {rootMargin: "-120px 0px 0px"});
   for (const part of [top, ...sections]) observer.observe(part);
   return el("nav", {"aria-label": "Sections"},
-    el("div", {}, wayBack(), el("a", {class: "brand", href: "#" + top.id}, "Stormglass"), el("span", {class: "section-links"}, links), statusBadge(data)));
+    el("div", {}, wayBack(data), el("a", {class: "brand", href: "#" + top.id}, "Stormglass"), el("span", {class: "section-links"}, links), statusBadge(data)));
 }

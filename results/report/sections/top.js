@@ -56,7 +56,11 @@ function moment(data) {
 
 /** The options of the target and the workload, which often decide what the system promises. @param {Run} data */
 function options({plan}) {
-  const all = [plan?.options, plan?.workload_options].filter(Array.isArray).flat().map(option => [option].flat().join("="));
+  /** @type {string[][]} */
+  const [ofTarget, ofWorkload] = [plan?.options, plan?.workload_options].map(list => Array.isArray(list) ? list.map(option => [option].flat().join("=")) : []);
+  // A database's own level takes the name `isolation`, so the level to check is typed as `promise`.
+  const isTaken = (plan?.client_isolation || ofTarget.some(option => option.startsWith("isolation="))) && !ofWorkload.some(option => option.startsWith("promise="));
+  const all = [...ofTarget, ...ofWorkload.map(option => isTaken ? option.replace(/^isolation=/, "promise=") : option)];
   return all.length > 0 && shortened(all.join(", "));
 }
 
@@ -138,6 +142,7 @@ export function topSection(data) {
   const notes = [data.expected_failure && "The suite expects this case to fail in this way.", ...found.notes].filter(Boolean);
   const rows = Object.entries({
     "Claims": claims(data),
+    "Also found": data.overview.other_kinds,
     "Test": data.overview.promise,
     "Options": options(data),
     "Moment": moment(data),

@@ -6,7 +6,7 @@ import {OUTCOME_LABELS} from "../colors.js";
 import {OUTCOMES, clockText, describe, momentText, operationOf, timeOfDay} from "../data.js";
 import {count, el, paint, plural, tip} from "../dom.js";
 import {drawWithView, onKeys, zoomable} from "../gestures.js";
-import {brokenLimits, serverMoments, serverSilences} from "../incidents.js";
+import {brokenLimits, serverMoments, serverSilences, skippedFaults} from "../incidents.js";
 import {onPlace, replaceHash, revealPlace} from "../links.js";
 import {AXIS_LEFT, goToPlace, hashOf, viewOf} from "../view.js";
 import {actionButton, card, clipText, copyButton} from "../widgets.js";
@@ -61,6 +61,7 @@ export class Timeline {
     ].sort((a, b) => a.at - b.at);
     this.spanRows = [
       ...stackSpans(data.faults, 6).map((spans, n) => ({name: n ? "" : "Faults", spans})),
+      ...stackSpans(skippedFaults(data), 1).map(spans => ({name: "Skipped", spans})),
       ...stackSpans(data.reigns, 4).map((spans, n) => ({name: n ? "" : "Leaders", spans})),
       ...stackSpans(serverSilences(data), 4).map((spans, n) => ({name: n ? "" : "Servers", spans})),
       ...stackSpans(brokenLimits(data), 2).map((spans, n) => ({name: n ? "" : "Outage", spans})),

@@ -5,6 +5,7 @@
 //! | `overview` | the fields of `results.json` that follow from the history; start here |
 //! | `explanation`, `wording`, `log_step`, `wall_clock` | the result in plain words |
 //! | `contrast` | what was expected against what was seen |
+//! | `holder_stall` | the stall of a lock holder that outlasted its lease |
 //! | `cause` | the messages that led to a violation |
 //! | `promise` | what was checked, and under which conditions |
 //! | `reach` | the roles that no fault broke, the longest fault, and why a run had few clients |
@@ -24,6 +25,7 @@ pub(crate) mod cause;
 pub(crate) mod contrast;
 pub mod explanation;
 pub(crate) mod frequency;
+pub(crate) mod holder_stall;
 pub(crate) mod log_errors;
 pub(crate) mod log_step;
 pub(crate) mod maelstrom;

@@ -15,6 +15,9 @@ pub(crate) fn field<'h>(map: ValueRef<'h>, name: &str) -> Option<ValueRef<'h>> {
 
 /// Words a map as `leader n1, term 3`, and a list of maps likewise. Returns `None` for other values.
 pub(crate) fn fields(of: &Value) -> Option<String> {
+    if let Some(write) = with_token(of) {
+        return Some(write);
+    }
     if let Some(items) = of.as_list().filter(|items| !items.is_empty()) {
         return Some(items.iter().map(fields).collect::<Option<Vec<_>>>()?.join("; "));
     }
@@ -24,6 +27,16 @@ pub(crate) fn fields(of: &Value) -> Option<String> {
         None => format!("{} {}", name(key), name(it)),
     };
     Some(of.as_map().filter(|all| !all.is_empty())?.iter().map(entry).collect::<Vec<_>>().join(", "))
+}
+
+/// Words the argument of a write under a lock as `33 with token 19`. Returns `None` for other values.
+pub(crate) fn with_token(write: &Value) -> Option<String> {
+    let token = write.get("token")?;
+    let written = write.get("value")?;
+    let is_unchecked = write.get("fenced").is_some_and(|fenced| *fenced == false);
+    let remark = if is_unchecked { " (fencing is off)" } else { "" };
+    let has_other_fields = write.as_map()?.len() > 2 + usize::from(is_unchecked);
+    (!has_other_fields).then(|| format!("{} with token {}{remark}", value(written), value(token)))
 }
 
 /// Words the steps of a transaction as `r x [… 8,9]; append y 3`.

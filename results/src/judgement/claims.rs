@@ -7,6 +7,7 @@ use model::key_group::{self, Layout};
 use model::system_state::Group;
 use serde::Serialize;
 
+use super::claim_words::Topic;
 use super::failure::Failure;
 use super::rules::{crashes, final_reads, room, unsettled, witness_keys};
 use crate::evidence::claims::unseen::{self, Unseen};
@@ -23,11 +24,10 @@ use crate::record::system_state::States;
 use crate::record::topology::ShardsEvent;
 use crate::record::user_tests::NO_WORKLOAD;
 use crate::record::witness_keys::WitnessKeysEvent;
-use crate::text::words::{clean, counted, number};
+use crate::text::words::{capitalized, clean, counted, number};
 
 /// The results that say whether the run has tested enough.
 const OF_TESTING: [&str; 4] = [super::judge::RUN, SERVICE, HARNESS, room::NAME];
-const EVERY_SHARD: &str = "every shard reached";
 const FAULTS_ON_CONNECTIONS: [&str; 2] = ["partition", "network"];
 const MAX_EVIDENCE_BYTES: usize = 600;
 const MAX_NAME_BYTES: usize = 100;
@@ -49,22 +49,17 @@ pub(crate) struct Claim {
     pub(crate) status: Status,
     pub(crate) evidence: String,
     #[serde(skip)]
-    is_of_fault: bool,
+    topic: Topic,
 }
 
 impl Claim {
-    fn new(claim: impl Into<String>, status: Status, evidence: &str) -> Self {
-        Claim {
-            claim: claim.into(),
-            status,
-            evidence: clean(evidence, MAX_EVIDENCE_BYTES),
-            is_of_fault: false,
-        }
+    fn new(topic: Topic, status: Status, evidence: &str) -> Self {
+        Claim { claim: topic.name(), status, evidence: clean(evidence, MAX_EVIDENCE_BYTES), topic }
     }
 
     fn doubted_by(self, doubt: Option<&str>) -> Self {
         match doubt {
-            Some(doubt) if self.status == Status::Shown => Claim::new(self.claim, Status::NotShown, doubt),
+            Some(doubt) if self.status == Status::Shown => Claim::new(self.topic, Status::NotShown, doubt),
             _ => self,
         }
     }
@@ -100,38 +95,40 @@ pub(crate) fn all(
 /// Returns the sentence of a valid run on what it does not claim.
 pub(crate) fn not_claimed(claims: &[Claim]) -> Option<String> {
     let omitted = claims.iter().filter(|claim| claim.status == Status::NotClaimed);
-    let names = Vec::from_iter(omitted.map(|it| format!("{} ({})", it.claim, it.evidence)));
+    let names = Vec::from_iter(omitted.map(|it| format!("{} ({})", it.topic.subject(), it.evidence)));
     (!names.is_empty()).then(|| format!("Not claimed: {}.", names.join("; ")))
 }
 
-/// Returns one line for each status, the worst first.
+/// Returns one line of statements for each status, the worst first.
 pub(crate) fn lines(claims: &[Claim]) -> Vec<String> {
-    let line = |(status, label)| {
-        // The coverage lists each class of faults that took effect.
-        let listed =
-            claims.iter().filter(|it| it.status == status && !(it.is_of_fault && status == Status::Shown));
-        let names = Vec::from_iter(listed.map(|it| it.claim.as_str()));
-        (!names.is_empty()).then(|| format!("{label}: {}", names.join(", ")))
+    let line = |(status, mark)| {
+        let listed = claims.iter().filter(|it| it.status == status);
+        let statements = Vec::from_iter(listed.filter_map(|it| match status {
+            Status::Broken => Some(it.topic.broken()),
+            Status::NotShown => Some(it.topic.unknown()),
+            Status::Shown => it.topic.held(),
+            Status::NotClaimed => Some(it.topic.subject()),
+        }));
+        let text = statements.join(", ");
+        let text =
+            if status == Status::NotClaimed { format!("Not tested: {text}") } else { capitalized(&text) };
+        (!statements.is_empty()).then(|| format!("{mark} {text}"))
     };
-    let labels = [
-        (Status::Broken, "✕ broken"),
-        (Status::NotShown, "? not shown"),
-        (Status::Shown, "✓ held"),
-        (Status::NotClaimed, "– not tested"),
-    ];
-    labels.into_iter().filter_map(line).collect()
+    let marks =
+        [(Status::Broken, '✕'), (Status::NotShown, '?'), (Status::Shown, '✓'), (Status::NotClaimed, '–')];
+    marks.into_iter().filter_map(line).collect()
 }
 
 pub(crate) fn tested_shards(claims: &[Claim]) -> Option<String> {
     claims
         .iter()
-        .find(|it| it.claim == EVERY_SHARD && it.status == Status::Shown)
+        .find(|it| it.topic == Topic::EveryShard && it.status == Status::Shown)
         .map(|it| it.evidence.clone())
 }
 
-fn worst(results: &RunResults, is_meant: impl Fn(&str) -> bool) -> Option<&CheckerResult> {
+fn worst(results: &RunResults, is_meant: impl Fn(&str) -> bool) -> Option<&(String, CheckerResult)> {
     let meant = results.checkers.0.iter().rev().filter(|(name, _)| is_meant(name));
-    meant.map(|(_, result)| result).max_by_key(|result| result.verdict)
+    meant.max_by_key(|(_, result)| result.verdict)
 }
 
 /// Says why the system was in no state for its final reads. It has then shown neither its data nor its recovery.
@@ -143,16 +140,16 @@ fn bad_end(results: &RunResults, history: &History, log: &NemesisLog, plan: &Sto
 
 fn consistent(results: &RunResults, plan: &StoredPlan) -> Claim {
     let is_meant = |name: &str| !OF_TESTING.contains(&name) && ![LIMITS, crashes::NAME].contains(&name);
-    let claim = |status, evidence: &str| Claim::new("consistent", status, evidence);
+    let claim = |status, evidence: &str| Claim::new(Topic::Consistent, status, evidence);
     match worst(results, is_meant) {
-        Some(result) if result.verdict == Verdict::Invalid => claim(Status::Broken, &result.reason),
-        Some(result) if result.verdict == Verdict::Unknown => claim(Status::NotShown, &result.reason),
-        // A system that stays down cannot show what it has lost.
-        _ if results.recovery.recovered == Some(false)
-            && let Some(run) =
-                results.checker(super::judge::RUN).filter(|it| it.verdict == Verdict::Unknown) =>
-        {
-            claim(Status::NotShown, &run.reason)
+        Some((checker, result)) if result.verdict == Verdict::Invalid => {
+            Claim::new(Topic::broken_by(checker), Status::Broken, &result.reason)
+        }
+        Some((_, result)) if result.verdict == Verdict::Unknown => claim(Status::NotShown, &result.reason),
+        // A system that stays down, or that refuses changes, cannot show what it would have lost.
+        _ if results.recovery.recovered == Some(false) && results.verdict == Verdict::Unknown => {
+            let doubt = worst(results, |_| true).filter(|(_, it)| it.verdict == Verdict::Unknown);
+            claim(Status::NotShown, doubt.map_or(&results.coverage.reason, |(_, it)| &it.reason))
         }
         _ if plan.workload == NO_WORKLOAD => claim(Status::NotClaimed, "the run had no workload"),
         None if results.verdict == Verdict::Unknown => claim(Status::NotShown, "no checker ran"),
@@ -167,13 +164,13 @@ fn unread_keys(history: &History, log: &NemesisLog, plan: &StoredPlan) -> Option
     let (read, written) = final_reads::share_of_keys(history, log, plan).filter(|(read, all)| read < all)?;
     let evidence =
         format!("the final reads saw {} of {}", number(read as u64), counted(written as u64, "written key"));
-    Some(Claim::new("no loss of older keys", Status::NotClaimed, &evidence))
+    Some(Claim::new(Topic::OlderKeys, Status::NotClaimed, &evidence))
 }
 
 fn every_shard(event: &ShardsEvent, history: &History, log: &NemesisLog) -> Claim {
     let Layout { primaries, groups, confined_to } = &event.layout;
     let claim =
-        |status, evidence: &str| Claim::new(EVERY_SHARD, status, &Addresses::of(log).replace(evidence));
+        |status, evidence: &str| Claim::new(Topic::EveryShard, status, &Addresses::of(log).replace(evidence));
     let shards = counted(primaries.len() as u64, "shard");
     if let Some(primary) = confined_to {
         return claim(
@@ -220,7 +217,7 @@ fn other_slots(keys: &WitnessKeysEvent, log: &NemesisLog, results: &RunResults) 
         kept if has_lost => (Status::Broken, format!("{kept} of {all} were found")),
         kept => (Status::NotShown, format!("{kept} of {all} were found")),
     };
-    Claim::new("keys on other slots", status, &evidence)
+    Claim::new(Topic::OtherSlots, status, &evidence)
 }
 
 /// A hash of all keys needs the role `root`, and reads the whole database of a server that others use.
@@ -228,7 +225,13 @@ fn older_data(log: &NemesisLog) -> Option<Claim> {
     let Group::Etcd { voters, .. } = States::of(log)?.before.group else { return None };
     let evidence = "the run compares only revisions; `etcdctl endpoint hashkv --cluster` compares the data";
     let has_several = voters.is_none_or(|all| all.len() > 1);
-    has_several.then(|| Claim::new("equal older data on all members", Status::NotClaimed, evidence))
+    has_several.then(|| {
+        Claim::new(
+            Topic::Untested("equal older data on all members".to_owned()),
+            Status::NotClaimed,
+            evidence,
+        )
+    })
 }
 
 fn reader_under_faults(log: &NemesisLog, results: &RunResults) -> Option<Claim> {
@@ -236,7 +239,11 @@ fn reader_under_faults(log: &NemesisLog, results: &RunResults) -> Option<Claim> 
     let mut installed = results.coverage.faults.iter().filter(|fault| fault.installed > 0);
     installed.find(|fault| FAULTS_ON_CONNECTIONS.contains(&fault.class.as_str()))?;
     let evidence = "they act only on the connections of the workload";
-    Some(Claim::new("the reader under faults on connections", Status::NotClaimed, evidence))
+    Some(Claim::new(
+        Topic::Untested("the reader under faults on connections".to_owned()),
+        Status::NotClaimed,
+        evidence,
+    ))
 }
 
 fn recovered(results: &RunResults) -> Claim {
@@ -245,20 +252,25 @@ fn recovered(results: &RunResults) -> Claim {
         Some(false) => Status::Broken,
         None => Status::NotShown,
     };
-    Claim::new("recovered", status, &results.recovery.reason)
+    Claim::new(Topic::Recovered, status, &results.recovery.reason)
 }
 
 fn of_unseen(part: &Unseen) -> Claim {
-    Claim::new(format!("recovery of {}", clean(&part.name, MAX_NAME_BYTES)), Status::NotClaimed, part.why)
+    let name = format!("recovery of {}", clean(&part.name, MAX_NAME_BYTES));
+    Claim::new(Topic::Untested(name), Status::NotClaimed, part.why)
 }
 
 fn no_crash(results: &RunResults) -> Claim {
     match results.checker(crashes::NAME).filter(|result| result.verdict != Verdict::Valid) {
         Some(result) => {
             let failure = Failure::attached(result).into_iter().next();
-            Claim::new("no crash", Status::Broken, failure.as_ref().map_or(&result.reason, |it| &it.sentence))
+            Claim::new(
+                Topic::NoCrash,
+                Status::Broken,
+                failure.as_ref().map_or(&result.reason, |it| &it.sentence),
+            )
         }
-        None => Claim::new("no crash", Status::Shown, "no process exited without an excuse"),
+        None => Claim::new(Topic::NoCrash, Status::Shown, "no process exited without an excuse"),
     }
 }
 
@@ -272,29 +284,25 @@ fn of_limit(measurement: &Measurement, plan: &StoredPlan) -> Claim {
         LimitStatus::Untested | LimitStatus::Stalled | LimitStatus::Unproven => Status::NotShown,
     };
     let evidence = if status == Status::NotClaimed { "not tested" } else { text };
-    Claim::new(measurement.name(), status, evidence)
+    Claim::new(Topic::Limit(measurement.name()), status, evidence)
 }
 
 fn of_fault(fault: &FaultCoverage) -> Claim {
-    let claim = format!("under {} faults", fault.class);
+    let topic = Topic::Fault(fault.class.clone());
     match fault.installed {
         0 => Claim::new(
-            claim,
+            topic,
             Status::NotShown,
             fault.reasons.first().map_or("none took effect", String::as_str),
         ),
-        count => Claim {
-            is_of_fault: true,
-            ..Claim::new(claim, Status::Shown, &format!("{} took effect", number(count)))
-        },
+        count => Claim::new(topic, Status::Shown, &format!("{} took effect", number(count))),
     }
 }
 
 fn tested(results: &RunResults) -> Claim {
-    let claim = |status, evidence: &str| Claim::new("tested enough", status, evidence);
-    match worst(results, |name| OF_TESTING.contains(&name)).filter(|result| result.verdict != Verdict::Valid)
-    {
-        Some(result) => claim(Status::NotShown, &result.reason),
+    let claim = |status, evidence: &str| Claim::new(Topic::TestedEnough, status, evidence);
+    match worst(results, |name| OF_TESTING.contains(&name)).filter(|(_, it)| it.verdict != Verdict::Valid) {
+        Some((_, result)) => claim(Status::NotShown, &result.reason),
         None if results.coverage.verdict == CoverageVerdict::Thin => {
             claim(Status::NotShown, &results.coverage.reason)
         }

@@ -116,7 +116,9 @@ fn anomalies(results: &RunResults, history: &History) -> Vec<Failure> {
     if names.is_empty() && !own_names.contains(&headline.anomaly) {
         names.push(headline.anomaly.clone());
     }
-    cold::sort_by_key(&mut names, |name| *name != headline.anomaly);
+    // What the checker has put first may be the cause of the others, even if it is not the gravest.
+    let first = results.checker(&headline.checker).and_then(|result| result.evidence.first()).map(anomaly);
+    cold::sort_by_key(&mut names, |name| (*name != headline.anomaly, Some(name.as_str()) != first));
     let plan = results.plan();
     let workload = &plan.workload;
     let describe = |(rank, name): (usize, &String)| {

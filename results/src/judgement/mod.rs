@@ -5,7 +5,7 @@
 //! | `judge` | applies the rules in their order; start here |
 //! | `rules` | the rules, one to a file |
 //! | `verdict` | the verdict and the exit code that follow from all results |
-//! | `claims` | the same results as a list of what is shown, broken, not shown or not claimed |
+//! | `claims`, `claim_words` | the same results as a list of what is shown, broken, not shown or not claimed |
 //! | `failures`, `failure`, `kind`, `anomalies` | the one list of failures and gaps, which every command reads |
 //! | `observation`, `exits` | what the run saw, each with the rule that excused it |
 //! | `disturbances` | when a fault or its recovery was in force |
@@ -14,16 +14,18 @@
 //! | `user_test` | whether it fails one of the user's own tests |
 //! | `weight`, `exploration`, `refutation` | what `hunt`, `explore` and `confirm` conclude from their runs |
 //! | `known` | which failures the `[[known]]` tables accept |
-//! | `headline` | the strongest violation |
+//! | `headline`, `gravity` | the strongest violation |
 //! | `low_service`, `service_level` | a valid run that served almost nothing |
 
 pub(crate) mod anomalies;
+mod claim_words;
 pub(crate) mod claims;
 pub(crate) mod disturbances;
 pub(crate) mod exits;
 pub(crate) mod exploration;
 pub(crate) mod failure;
 pub(crate) mod failures;
+pub(crate) mod gravity;
 pub(crate) mod headline;
 pub(crate) mod judge;
 pub(crate) mod kind;

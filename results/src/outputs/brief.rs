@@ -117,12 +117,10 @@ impl Explanation {
         }
         details.extend(self.log_tail.first().map(|_| format!("The end of the {}:", self.log_name())));
         details.extend(self.last_lines(room).map(|line| format!("  {line}")));
-        let others: Vec<_> =
-            self.groups.iter().skip(1).map(|it| format!("{}: {}", it.title, it.amount)).collect();
         let command =
             results.rerun().map(|it| room.command(it).unwrap_or("see `rerun` in plan.json".to_owned()));
         let end = [
-            (!others.is_empty()).then(|| prose("Also found: ", &others.join("; "))),
+            self.other_kinds().map(|others| prose("Also found: ", &others)),
             self.next_step.as_ref().map(|step| prose("Next step: ", step)),
             command.map(|command| format!("Run again: {command}")),
         ];

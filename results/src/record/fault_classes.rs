@@ -40,7 +40,7 @@ const CLASSES: &[Class] = &[
     class("disk", "a disk fault", "on", Effect::Other),
     class("network", "a network fault", "on", Effect::Other),
     class("limit", "a resource limit", "on", Effect::Other),
-    class("shuffle", "a shuffle of events", "on", Effect::Other),
+    class("shuffle", "a sequence of random delays and failures", "on", Effect::Other),
     class("membership", "a membership change", "of", Effect::Other),
 ];
 

@@ -1,26 +1,14 @@
 // The timeline's workers, folded wait, broken limits and server events.
 
 import assert from "node:assert/strict";
-import {writeFileSync} from "node:fs";
-import {join} from "node:path";
 import {test} from "node:test";
 
 import {assertAccessible, open} from "./browser.js";
 import {nemesis, op} from "./events.js";
-import {scratch, stormglass} from "./program.js";
+import {runReport} from "./program.js";
 
 const AXIS_LEFT = 64;
 const phase = (at, name) => nemesis(at, "phase", {phase: name});
-
-/** Checks a stored run, and returns the path of its report. */
-function runReport(plan, events) {
-  const dir = scratch();
-  writeFileSync(join(dir, "plan.json"), JSON.stringify({format: 1, target: "t", concurrency: 1, ...plan}));
-  writeFileSync(join(dir, "history.jsonl"), events.flat(2).sort((a, b) => a.time - b.time).map(event => JSON.stringify(event) + "\n").join(""));
-  const {status, stderr} = stormglass(["check", dir]);
-  assert.ok(status <= 3, stderr);
-  return join(dir, "report.html");
-}
 
 /** The distinct tooltips on the way down the timeline, at a share of its axis. */
 async function tipsAt(page, share) {
@@ -59,7 +47,8 @@ test("a worker that a test has stopped does not look stuck", async t => {
     nemesis(9, "stuck-part", {part: {workers: ["worker-1"]}, since: 2e9, seconds: 6}),
     phase(10, "heal"), nemesis(10, "recovery", {recovered: false}), phase(10, "done"),
   ]));
-  assert.equal(await page.evaluate(() => window.stormglass.data.service_scene), null);
+  assert.match(await page.textContent("#picture svg"), /✕ worker-1 finished no job/);
+  assert.doesNotMatch(await page.textContent("#picture"), /broker-1|worker-2/);
   const tips = await tipsAt(page, 0.6);
   assert.match(tips, /worker-2: stopped by Stormglass/);
   assert.doesNotMatch(tips, /worker-1: stopped/);

@@ -6,7 +6,7 @@ import {test} from "node:test";
 
 import {assertAccessible, open} from "./browser.js";
 import {fault, nemesis, op} from "./events.js";
-import {reportOf} from "./program.js";
+import {reportOf, runReport} from "./program.js";
 
 const PARTITION = [
   ...fault("partition", 1, 4, {kind: "primaries", grudge: {n1: ["n4"], n4: ["n1", "n5"], n5: ["n4"]}}),
@@ -99,6 +99,37 @@ test("a stale token is shown with the hold that had ended before its write", asy
   assert.match(text, /Client 2 holds the lock from 2.010 s/);
 });
 
+const phase = (at, name) => nemesis(at, "phase", {phase: name});
+
+test("the stall of a holder is drawn and named, if it outlasted the lease", async t => {
+  const lock = (process, at, f, value, answer = value) => op(process, "n1", at, at + 0.01, f, value, answer);
+  const pageWith = writes => open(t, reportOf([
+    phase(0, "load"), ...lock(1, 0.5, "acquire", null, {lease_ms: 900, token: 1}), ...lock(1, 0.6, "renew", null, {lease_ms: 900}),
+    ...writes.flatMap(at => lock(1, at, "write", {fenced: false, token: 1, value: at * 10})),
+    ...lock(2, 2, "acquire", null, {lease_ms: 900, token: 2}), ...lock(2, 2.1, "write", {fenced: false, token: 2, value: 30}),
+    ...lock(1, 2.5, "write", {fenced: false, token: 1, value: 33}), phase(3, "done"),
+  ], ["--checker", "lock-safety"]));
+  const page = await pageWith([]);
+  assert.match(await page.innerText("#verdict"),
+    /accepted, after a lock holder stalled[^]*Client 1 stalled from 0.610 s to 2.500 s, for longer than its lease of 900 ms. No other fault was injected./);
+  assert.match(await rowsOf(page), /client 1 .*stalls for 1.89 s, longer than its lease.*✕ write 33 with token 1 \(fencing is off\)/);
+  await page.click("#violations .opener");
+  assert.doesNotMatch(await page.innerText("body"), /fenced/);
+  await assertLabelsFit(page);
+  await assertAccessible(page, "#picture");
+  assert.doesNotMatch(await (await pageWith([1.2, 1.9])).innerText("body"), /stall/);
+});
+
+test("a stall is drawn before the release that freed another client's lock", async t => {
+  const acquire = (process, at) => op(process, "n1", at, at + 0.01, "acquire", null, {lease_ms: 900, token: process});
+  const page = await open(t, reportOf([
+    phase(0, "load"), ...acquire(1, 0.5), ...op(1, "n1", 0.6, 0.61, "renew", null, {lease_ms: 900}), ...acquire(2, 2),
+    ...op(1, "n1", 2.2, 2.21, "release", null), ...acquire(3, 2.3), phase(3, "done"),
+  ], ["--checker", "lock-safety"]));
+  assert.match(await page.innerText("#verdict"), /after a release by another client[^]*Client 1 stalled from 0.610 s to 2.200 s/);
+  assert.match(await rowsOf(page), /client 1 .*stalls for 1.59 s/);
+});
+
 test("thousands of lost elements are grouped by the read that first missed them", async t => {
   const range = (from, length) => Array.from({length}, (_, n) => from + n);
   const adds = (from, length) => range(from, length).flatMap(n => op(0, "n1", n / 1000 - 0.0005, n / 1000, "add", n));
@@ -175,5 +206,48 @@ test("twelve nodes that hardly served fit the first screen, and a button shows t
   assert.ok(await page.$eval("#picture svg", it => it.getBoundingClientRect().bottom <= 800));
   assert.match(await page.textContent("#picture"), /no success in 20 operations.*Showing \d+ of 12 nodes/);
   await page.click("#picture button");
-  assert.equal(await page.locator("#picture .service").count(), 12);
+  assert.equal(await page.locator("#picture .picture-row").count(), 12);
+});
+
+/** A run whose node n1 is killed from 2 s to 3 s. `outcomeOf` gets the node, the operation, the time and the number of the round. */
+function restartedStore(outcomeOf, ending, plan = {}) {
+  const rounds = Array.from({length: 90}, (_, n) => ["n1", "n2"].flatMap((node, client) => ["write", "read"].map((f, step) => {
+    const at = 0.5 + n / 10 + step / 50, type = outcomeOf(node, f, at, n);
+    const [call, answer] = op(client, node, at, at + 0.01, f, [node, f === "write" ? 1 : null], [node, 1], type);
+    return [call, type === "ok" ? answer : {...answer, error: "503 read-only"}];
+  })));
+  return runReport({workload: "register", concurrency: 2, nodes: ["n1", "n2"], ...plan},
+    [phase(0, "load"), ...rounds, fault("kill", 2, 3, {nodes: ["n1"]}), phase(5, "heal"), phase(5.05, "recovery"), ...ending, phase(10, "done")]);
+}
+const notRecovered = [nemesis(9.9, "recovery", {recovered: false, seconds: 4.8, reason: "reads succeeded, but no change did"})];
+
+test("a node that serves only reads has a red row for its writes, from their last success on", async t => {
+  const page = await open(t, restartedStore((node, f, at) => node === "n1" && at > 1.99 && (f === "write" || at < 3) ? "fail" : "ok", notRecovered));
+  const rows = await rowsOf(page);
+  assert.match(rows, /n1 \| write \| last success at 1.910 s, then none in 75 operations\nn1 \| read\nn2 \| last success/);
+  assert.match(rows, /Outage \| ✕ writes on n1, until the end .*503 read-only/);
+  assert.ok((await barOf(page, ".down")).left <= (await barOf(page, ".fault")).left);
+  await assertLabelsFit(page);
+  await assertAccessible(page, "#picture");
+});
+
+test("failures among successes stay visible, with their number", async t => {
+  const page = await open(t, restartedStore((node, f, at, n) => node === "n1" && at > 3 && n % 2 ? "fail" : "ok", notRecovered));
+  assert.match(await rowsOf(page), /n1 \| 44 of 88 operations failed after the healing\nn2 \| last success/);
+  assert.equal(await page.locator("#picture .failed").count(), 33);
+});
+
+test("a run without a verdict shows the faults that it skipped", async t => {
+  const skipped = [2.2, 2.6].map(at => ({...nemesis(at, "pause", {action: "install", id: at * 10, nodes: ["n1"]}, "skipped"), evidence: {reason: "n1 is down"}}));
+  const recovered = nemesis(9.9, "recovery", {recovered: true, seconds: 0, reason: ""});
+  const page = await open(t, restartedStore(() => "ok", [...skipped, recovered], {faults: ["kill", "pause"]}));
+  assert.match(await rowsOf(page), /n1 killed\nSkipped \| pause skipped 2 times: n1 is down/);
+  await assertLabelsFit(page);
+  await assertAccessible(page, "#picture");
+});
+
+test("the level to check is shown as `promise`, beside a database's own `isolation`", async t => {
+  const plan = {options: ["isolation=repeatable-read"], workload_options: ["isolation=serializable"], workload: "write-skew"};
+  const page = await open(t, runReport(plan, [phase(0, "load"), op(0, "n1", 1, 1.1, "txn", [["r", 1, null]]), phase(2, "done")]));
+  assert.match(await page.innerText("#verdict"), /isolation=repeatable-read, promise=serializable/);
 });

@@ -29,3 +29,13 @@ export function reportOf(events, args = []) {
   assert.ok(status !== null && status <= 3, stderr);
   return join(dir, "out", "report.html");
 }
+
+/** Checks a stored run, and returns the path of its report. */
+export function runReport(plan, events) {
+  const dir = scratch();
+  writeFileSync(join(dir, "plan.json"), JSON.stringify({format: 1, target: "t", concurrency: 1, ...plan}));
+  writeFileSync(join(dir, "history.jsonl"), events.flat(2).sort((a, b) => a.time - b.time).map(event => JSON.stringify(event) + "\n").join(""));
+  const {status, stderr} = stormglass(["check", dir]);
+  assert.ok(status <= 3, stderr);
+  return join(dir, "report.html");
+}

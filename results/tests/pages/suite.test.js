@@ -1,7 +1,7 @@
 // The page of a suite, made from results in the format of 0.1.0.
 
 import assert from "node:assert/strict";
-import {mkdirSync, writeFileSync} from "node:fs";
+import {copyFileSync, globSync, mkdirSync, writeFileSync} from "node:fs";
 import {join} from "node:path";
 import {test} from "node:test";
 
@@ -75,4 +75,29 @@ test("a failure of a suite says what was checked", async t => {
   assert.equal(stormglass(["suite", "s.toml"], {cwd: dir, env: {...process.env, GITHUB_STEP_SUMMARY: ""}}).status, 1);
   const page = await open(t, join(dir, "runs/suite-s/index.html"));
   assert.match(await page.innerText("#failures"), /Simulated run; checked for lock progress and lock safety.*\sstormglass run redis-lock/s);
+});
+
+test("a report that is opened directly links to its suite, also after a merge", async t => {
+  const dir = scratch(), run = "redis-lock --backend simulated -t 2s -r 50 -f none --bug lock.majority-not-checked";
+  const options = {cwd: dir, env: {...process.env, GITHUB_STEP_SUMMARY: ""}};
+  writeFileSync(join(dir, "s.toml"), `title = 't'\n[[case]]\nname = 'a b'\nrun = '${run}'\nexpect = 'valid'\nseeds = [1]`);
+  assert.equal(stormglass(["suite", "s.toml"], options).status, 1);
+  assert.equal(stormglass(["merge", "runs/suite-s"], options).status, 1);
+  for (const [suite, folder] of [["suite-s", "latest"], ["suite-s", "redis*/2*"], ["merged", "*/*/2*"]]) {
+    const page = await open(t, globSync(join(dir, "runs", suite, "runs", folder, "report.html"))[0]);
+    await page.getByText("← Suite").click();
+    await page.locator(".case-details").waitFor();
+    assert.ok(page.url().endsWith(`/runs/${suite}/index.html#case=a%20b`), page.url());
+  }
+  copyFileSync(join(dir, "runs/suite-s/runs/latest/report.html"), join(dir, "report.html"));
+  assert.equal(await (await open(t, join(dir, "report.html"))).getByText("← Suite").count(), 0);
+});
+
+test("the row of a skipped case gives the reason", async t => {
+  const input = scratch(), out = scratch();
+  const cases = [{name: "a", command: "stormglass run x", expected: "valid", planned: 1, least: 1, skipped: {why: "missing", what: "install Redis"}}];
+  writeFileSync(join(input, "results.json"), JSON.stringify({format: 1, title: "Night", cases}));
+  assert.equal(stormglass(["merge", input, "--out", out], {env: {...process.env, GITHUB_STEP_SUMMARY: ""}}).status, 2);
+  const page = await open(t, join(out, "index.html"));
+  assert.match(await page.innerText("#cases tbody tr"), /skipped.*install Redis/s);
 });

@@ -42,12 +42,14 @@
 // | `explain.rs` | finds a small failing window |
 // | `combine.rs`, `report.rs` | build the check result |
 // | `symptoms.rs`, `symptom_text.rs` | name and describe register anomalies |
+// | `suspects.rs`, `blame.rs` | find and name the wrong answers of a register |
 // | `answers.rs` | lists the legal results of a read |
 // | `unwritten.rs` | detects reads of values that were never written |
 // | `shrink.rs` | minimizes a counterexample |
 
 mod answers;
 mod bits;
+pub(crate) mod blame;
 mod checker;
 mod coalesce;
 mod combine;
@@ -66,6 +68,7 @@ mod search;
 mod shrink;
 pub(crate) mod solve;
 mod survey;
+mod suspects;
 mod sweep;
 mod symptom_text;
 mod symptoms;

@@ -48,11 +48,7 @@ pub(super) fn report<M: Model>(
 
 /// Turns a specialized checker's contradiction into a finding.
 pub(super) fn report_contradiction(history: &History, key: Option<&Value>, found: &Contradiction) -> Finding {
-    let name = |call: u32| {
-        let call = call as usize;
-        let end = history.partner(call).map(|ret| format!("-{}", history.origin(ret))).unwrap_or_default();
-        format!("{} (events {}{end})", describe_call(history, key, call), history.origin(call))
-    };
+    let name = |call: u32| name_with_events(history, key, call as usize);
     let of = key.map(|key| format!("key {key}: ")).unwrap_or_default();
     let calls: Vec<usize> = found.operations.iter().map(|&call| call as usize).collect();
     let sentence = format!("{of}{}", found.finding.write(name));
@@ -62,6 +58,12 @@ pub(super) fn report_contradiction(history: &History, key: Option<&Value>, found
         Some(key) => finding.about(history, key.clone(), true),
         None => finding,
     }
+}
+
+/// Formats an operation as `process 3's write 7 (events 4-9)`.
+pub(super) fn name_with_events(history: &History, key: Option<&Value>, call: usize) -> String {
+    let end = history.partner(call).map(|ret| format!("-{}", history.origin(ret))).unwrap_or_default();
+    format!("{} (events {}{end})", describe_call(history, key, call), history.origin(call))
 }
 
 /// Explains why each transition from a final state does not help.

@@ -12,6 +12,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use serde_json::Value;
 
+use crate::temporary;
+
 /// The time limit of one call. `--request-timeout` would make kubectl ignore a pod's service account.
 const CALL_LIMIT: Duration = Duration::from_secs(40);
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -94,7 +96,7 @@ impl Kubectl {
 
     /// Starts kubectl with a verb and its arguments.
     pub fn spawn(&self, args: &[&str], stdin: Stdio, stdout: Stdio) -> io::Result<Process> {
-        let stderr = tempfile::tempfile()?;
+        let stderr = temporary::file()?;
         let child = self.command(args).stdin(stdin).stdout(stdout).stderr(stderr.try_clone()?).spawn();
         let child = child.map_err(|error| io::Error::other(format!("{error}; install kubectl in PATH")))?;
         Ok(Process { child, stderr })
@@ -103,8 +105,8 @@ impl Kubectl {
     /// Runs kubectl once and returns its output.
     pub fn call(&self, args: &[&str], input: &str) -> Result<String, String> {
         let start = || {
-            let mut stdin = tempfile::tempfile()?;
-            let stdout = tempfile::tempfile()?;
+            let mut stdin = temporary::file()?;
+            let stdout = temporary::file()?;
             stdin.write_all(input.as_bytes())?;
             stdin.rewind()?;
             io::Result::Ok((self.spawn(args, stdin.into(), stdout.try_clone()?.into())?, stdout))

@@ -29,6 +29,9 @@ pub(super) enum User {
 /// Whether a process was started as [`User::Lowered`].
 static HAS_LOWERED: AtomicBool = AtomicBool::new(false);
 const CAP_DAC_OVERRIDE: u32 = 1;
+/// What root needs to give `nobody` a directory, to keep its own access, and to start and signal a process as `nobody`.
+const TO_SWITCH: [(u32, &str); 5] =
+    [(0, "CHOWN"), (CAP_DAC_OVERRIDE, "DAC_OVERRIDE"), (5, "KILL"), (6, "SETGID"), (7, "SETUID")];
 
 impl User {
     pub(super) fn of(launch: &Launch, in_container: bool) -> Self {
@@ -100,18 +103,55 @@ fn lower() -> io::Result<()> {
     Ok(())
 }
 
-/// Changes the first 32 of this thread's effective, permitted and inheritable capabilities, if that is allowed.
-fn change_capabilities(change: fn([u32; 3]) -> [u32; 3]) {
-    const VERSION_3: u32 = 0x2008_0522;
-    let mut header = [VERSION_3, 0];
+/// The header of capget(2) for this thread, in version 3.
+const CAPABILITY_HEADER: [u32; 2] = [0x2008_0522, 0];
+
+/// Returns this thread's effective, permitted and inheritable capabilities: the first 32, and then the others.
+fn capabilities() -> Option<[[u32; 3]; 2]> {
+    let mut header = CAPABILITY_HEADER;
     let mut sets = [[0_u32; 3]; 2];
-    // SAFETY: both arrays have the layout of capget(2), and outlive the calls.
-    unsafe {
-        if libc::syscall(libc::SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()) == 0 {
-            sets[0] = change(sets[0]);
-            libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr());
-        }
+    // SAFETY: both arrays have the layout of capget(2), and outlive the call.
+    let result = unsafe { libc::syscall(libc::SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()) };
+    (result == 0).then_some(sets)
+}
+
+/// Changes the first 32 of this thread's capabilities, if that is allowed.
+fn change_capabilities(change: fn([u32; 3]) -> [u32; 3]) {
+    let Some(mut sets) = capabilities() else { return };
+    let mut header = CAPABILITY_HEADER;
+    sets[0] = change(sets[0]);
+    // SAFETY: both arrays have the layout of capset(2), and outlive the call.
+    unsafe { libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr()) };
+}
+
+/// Fails with the names of the capabilities that root lacks to run a process as the real `nobody`.
+pub(super) fn require_capabilities() -> io::Result<()> {
+    let Some([[effective, ..], _]) = capabilities() else { return Ok(()) };
+    let missing = TO_SWITCH.iter().filter(|(bit, _)| effective & (1 << bit) == 0);
+    let names = Vec::from_iter(missing.map(|(_, name)| *name));
+    if names.is_empty() {
+        return Ok(());
     }
+    Err(io::Error::other(format!(
+        "the server must run as `nobody`, and root lacks the capabilities for that: {}; add them with `--cap-add`, \
+         or start the container with `--user nobody`",
+        names.join(", ")
+    )))
+}
+
+/// Returns the remedy if `log` complains about our user ID, and that ID has no name. `initdb` needs one.
+pub(super) fn missing_account(log: &str) -> Option<String> {
+    let id = geteuid();
+    let number = id.to_string();
+    let names_id = |line: &str| line.split(|c: char| !c.is_ascii_digit()).any(|word| word == number);
+    let is_about_user = |line: &str| ["user", "uid", "UID", " ID"].iter().any(|word| line.contains(word));
+    let has_complaint = log.lines().any(|line| names_id(line) && is_about_user(line));
+    (has_complaint && matches!(nix::unistd::User::from_uid(id), Ok(None))).then(|| {
+        format!(
+            "the server's `init` command needs a user name, and the user ID {id} is not in /etc/passwd; add it there, \
+             or start the container with `--user nobody`"
+        )
+    })
 }
 
 /// Lets this thread inspect a server that it has [lowered](User::Lowered), until this is dropped. Root in a container

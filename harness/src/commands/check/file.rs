@@ -11,6 +11,7 @@ use machines::output;
 use results::store::file as stored;
 
 use crate::commands::cli::CheckArgs;
+use crate::engine::file_kind::FileKind;
 
 mod compressed;
 mod keys;
@@ -71,6 +72,9 @@ pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std:
         // An empty file is an empty history in any format.
         None if head.trim_ascii().is_empty() => Format::Jsonl,
         None => {
+            if let Some(kind) = FileKind::of_file(path) {
+                return Err(format!("{shown}: {}", kind.advice(path)).into());
+            }
             let known: Vec<&str> = Format::all().iter().map(|format| format.name()).collect();
             return Err(format!(
                 "{shown}: line 1 does not match any known history format; specify one with --format: {}",

@@ -41,7 +41,9 @@ impl Display {
 
     /// Shows a line until the next replaces it.
     pub(super) fn status(&self, line: &str) {
-        self.bar.iter().for_each(|bar| bar.set_message(visible(line.trim()).into_owned()));
+        self.bar.iter().for_each(|bar| {
+            bar.set_message(output::runner_commands::escape(&visible(line.trim())).into_owned())
+        });
     }
 
     pub(super) fn update(&mut self, hunt: &Hunt, left: Duration) {
@@ -49,7 +51,9 @@ impl Display {
             return;
         }
         self.shown = Instant::now();
-        let (runs, faults, findings) = (hunt.runs, hunt.total(Hunt::ANY).faults, hunt.findings.len());
+        let runs = hunt.runs;
+        let faults = hunt.total(Hunt::ANY).faults;
+        let findings = hunt.listed().len();
         let line = format!(
             "{} left   runs {runs}  faults {faults}  findings {findings}",
             output::rough_time(left.as_secs())

@@ -142,13 +142,17 @@ fn add(hunter: &mut Hunter<'_>, drawn: &Drawn, sample: &Sample, mut finding: Fin
     finding.rerun = drawn.scenario.command();
     // The finding counts even if its files cannot be written.
     let kept = folder::create(hunter, &mut finding, &drawn.scenario, sample);
-    if finding.count == 1 {
+    let fingerprint = finding.fingerprint.clone();
+    hunter.hunt.findings.push(finding);
+    // Another symptom of a defect that was announced is no news.
+    let is_news = |lead: &&Finding| lead.fingerprint == fingerprint && lead.count == 1;
+    let news = hunter.hunt.listed().into_iter().map(|(lead, _)| lead).find(is_news);
+    if let Some(finding) = news {
         let remark = finding.remark().map(|remark| format!(" ({remark})")).unwrap_or_default();
-        hunter.display.say(&format!("{:6.1}s  found {}{remark}", finding.seconds, finding.fingerprint));
+        hunter.display.say(&format!("{:6.1}s  found {fingerprint}{remark}", finding.seconds));
     }
     if let Err(error) = kept {
         hunter.display.say(&format!("warning: cannot keep the files of this finding: {error}"));
     }
-    hunter.hunt.findings.push(finding);
     hunter.show(true)
 }

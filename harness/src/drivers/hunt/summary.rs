@@ -4,16 +4,17 @@ use std::path::Path;
 
 use machines::exit::{self, Exit};
 use machines::output::{self, display_path, print_json};
-use results::internal::{Cell, Hunt, TO_ACCEPT};
+use results::internal::{Cell, Finding, Hunt, TO_ACCEPT};
 use results::text::{shorten, visible};
 use serde_json::json;
 
 use crate::drivers::suite::job_summary::JobSummary;
-use crate::drivers::suite::stored::PAGE;
+use crate::drivers::suite::stored::{PAGE, SUMMARY};
 
 const MAX_SENTENCE_CHARS: usize = 300;
 /// The page has the rest.
 const MAX_NAMES: usize = 8;
+const MAX_SYMPTOMS: usize = 3;
 
 /// How much to print.
 #[derive(Clone, Copy, PartialEq)]
@@ -27,7 +28,7 @@ pub(crate) enum Form {
 pub(crate) fn print(hunt: &Hunt, dir: &Path, form: Form) -> Exit {
     JobSummary::open().append(|| hunt.markdown());
     match form {
-        Form::Summary => output::out(summary(hunt, dir)),
+        Form::Summary => output::out(summary(&with_paths_from_here(hunt, dir), dir)),
         Form::Verdict => {
             hunt.damage_lines().iter().for_each(|line| output::out(visible(line)));
             output::out(format_args!("{}: {}", hunt.verdict(), hunt.effort()));
@@ -39,6 +40,28 @@ pub(crate) fn print(hunt: &Hunt, dir: &Path, form: Form) -> Exit {
         }
     }
     exit::with_code(hunt.exit_code)
+}
+
+/// A hunt stores folders relative to its own directory, but a printed path must open from the working directory.
+fn with_paths_from_here(hunt: &Hunt, dir: &Path) -> Hunt {
+    let mut hunt = hunt.clone();
+    let of_findings = hunt.findings.iter_mut().map(|finding| &mut finding.folder);
+    let of_cut_off_runs = hunt.cut_off_runs.iter_mut().map(|run| &mut run.folder);
+    let of_warning = hunt.excused_assertion.iter_mut().map(|run| &mut run.folder);
+    for folder in of_findings.chain(of_cut_off_runs).chain(of_warning).flatten() {
+        *folder = display_path(&dir.join(folder.as_str()));
+    }
+    hunt
+}
+
+/// Names the first of the findings that are listed under another, and counts the rest.
+fn symptoms(related: &[&Finding]) -> String {
+    let names = Vec::from_iter(related.iter().take(MAX_SYMPTOMS).map(|other| other.fingerprint.as_str()));
+    let more = match related.len() - names.len() {
+        0 => String::new(),
+        count => format!("; and {count} more"),
+    };
+    format!("{}{more} (probably the same defect)", names.join("; "))
 }
 
 fn summary(hunt: &Hunt, dir: &Path) -> String {
@@ -59,15 +82,21 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
         lines.push(text("  ", 2, &account));
         lines.extend(finding.caveat().map(|caveat| text("  ", 2, caveat)));
         lines.push(row("seen in", &hunt.frequency(finding)));
-        lines.extend(related.iter().map(|other| row("also", &other.fingerprint)));
+        if !related.is_empty() {
+            lines.push(row("also", &symptoms(&related)));
+        }
         lines.extend(finding.shrinking().map(|shrunk| row("shrunk", shrunk)));
         lines.push(output::wrapped_command("  run again  ", 15, &visible(&finding.rerun)));
         if let Some(folder) = &finding.folder {
-            lines.push(format!("  files      {}", visible(&display_path(&dir.join(folder)))));
+            lines.push(format!("  files      {}", visible(folder)));
         }
     }
     if let Some(entries) = hunt.wanted_entries() {
         lines.push(format!("\n{TO_ACCEPT}\n\n{entries}"));
+    }
+    if let count @ 1.. = hunt.further_entry_count() {
+        let advice = format!("Each symptom under \"also\" needs an entry too. Copy {count} more from");
+        lines.push(format!("\n{}", text("", 2, &format!("{advice} {}", display_path(&dir.join(SUMMARY))))));
     }
     let width =
         hunt.workloads.iter().map(|name| name.chars().count()).max().unwrap_or(0).max("workload".len());

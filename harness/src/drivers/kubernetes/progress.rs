@@ -116,7 +116,7 @@ impl Progress {
             .call(&args, "")
             .unwrap_or_default()
             .lines()
-            .filter(|line| line.starts_with(crate::drivers::suite::progress::SIGNS))
+            .filter(|line| crate::drivers::suite::progress::is_line_of_run(line))
         {
             if self.runs.insert(shorten(line, 500)) && line.starts_with('✕') {
                 note(line);

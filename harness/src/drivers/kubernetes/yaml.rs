@@ -1,5 +1,6 @@
 //! Writes JSON values as YAML that people can read and edit.
 
+use machines::output::runner_commands;
 use serde_json::Value;
 
 /// Returns `value` as a YAML document, without a final newline.
@@ -42,6 +43,8 @@ fn fits_block(text: &str) -> bool {
     !text.starts_with(char::is_whitespace)
         && text.strip_suffix('\n') == Some(text.trim_end())
         && text.chars().all(|c| is_printable(c) || c == '\n' || c == '\t')
+        // A block has no escapes.
+        && runner_commands::escape(text) == text
 }
 
 fn scalar(text: &str) -> String {
@@ -54,7 +57,8 @@ fn scalar(text: &str) -> String {
         return text.to_owned();
     }
     let escape = |c: char| if is_printable(c) { c.to_string() } else { format!("\\u{:04x}", u32::from(c)) };
-    Value::from(text).to_string().chars().map(escape).collect()
+    let quoted: String = Value::from(text).to_string().chars().map(escape).collect();
+    runner_commands::escape_in_strings(&quoted).into_owned()
 }
 
 #[cfg(test)]
@@ -70,6 +74,7 @@ mod tests {
             ("No", r#""No""#),
             ("1e3", r#""1e3""#),
             ("", r#""""#),
+            ("##[a]\n", r#""\u0023#[a]\n""#),
             ("a: b #c", r#""a: b #c""#),
             ("a\r\n", r#""a\r\n""#),
             (" a\nb\n", r#"" a\nb\n""#),

@@ -11,7 +11,7 @@ use results::internal::{FailureKind, Known, KnownName};
 use results::suite::{Expectation, KnownIssue};
 use targets::Bug;
 use targets::user_file::{self, CONFIG_MIB};
-use workloads::internal::{Field, Parsed};
+use workloads::internal::{Field, Location, Parsed};
 
 pub use super::case::{Case, SuiteError};
 use super::case::{Estimate, Source, count, error_at, expectation, read_seeds, validate_run};
@@ -20,6 +20,7 @@ use super::limits::{MAX_CASES, Size, within};
 use super::matrix::Matrix;
 use super::shrunk::ESTIMATE;
 use crate::drivers::suite::rate::Rate;
+use crate::engine::file_kind::FileKind;
 
 /// A parsed and validated suite file.
 #[derive(Clone, Debug)]
@@ -69,8 +70,14 @@ pub(super) struct SuiteFile {
 }
 
 fn read_text(file: &Path) -> Result<String, SuiteError> {
-    let unreadable =
-        |error| SuiteError { file: file.to_owned(), line: 0, reason: format!("cannot be read: {error}") };
+    let unreadable = |error| {
+        let name = file.to_string_lossy();
+        let reason = match targets::internal::built_in_target(&name) {
+            Some(_) => format!("this is a target, not a suite file; use `stormglass run {name}`"),
+            None => format!("cannot be read: {error}"),
+        };
+        SuiteError { file: file.to_owned(), line: 0, reason }
+    };
     user_file::read_text(file, CONFIG_MIB).map_err(unreadable)
 }
 
@@ -96,6 +103,9 @@ impl SuiteFile {
 
     fn parse(file: &Path, text: &str, now: SystemTime) -> Parsed<Self> {
         let top = Field::from_toml(file, text)?;
+        if let Some(kind @ FileKind::Target) = FileKind::of(&top) {
+            return Err(Location::of_file(file).error(kind.advice(file)));
+        }
         let title = top.table(SUITE_FIELDS)?.required_like("title", "\"Nightly\"")?.string()?.to_owned();
         let source = Source {
             file,

@@ -12,8 +12,8 @@ use results::text::{shorten, visible};
 
 use super::{Case, SuiteEvent};
 
-/// The first character of the line for a finished run, by which `--on kubernetes` finds it in a log.
-pub(crate) const SIGNS: [char; 3] = ['✓', '!', '✕'];
+/// The first character of the line for a finished run.
+const SIGNS: [char; 3] = ['✓', '!', '✕'];
 /// The maximum length of the line for a finished run.
 const LINE_CHARS: usize = 500;
 /// A log announces a run of this many seconds, so that it shows what the suite is waiting for.
@@ -81,10 +81,8 @@ impl SuiteProgress {
                 if let Some(line) = workers.get(*worker) {
                     line.reset();
                     line.enable_steady_tick(DRAW_INTERVAL);
-                    line.set_message(
-                        visible(&format!("{}{}, seed {}", case.name, control_suffix(job.control), job.seed))
-                            .into_owned(),
-                    );
+                    let name = format!("{}{}, seed {}", case.name, control_suffix(job.control), job.seed);
+                    line.set_message(output::runner_commands::escape(&visible(&name)).into_owned());
                 }
             }
             (None, SuiteEvent::Began(_, case, job)) if case.seconds >= LONG_RUN => {
@@ -128,6 +126,13 @@ impl SuiteProgress {
     }
 }
 
+/// Returns whether a line of a pod's log reports a finished run. The lines of the summary have signs too.
+pub(crate) fn is_line_of_run(line: &str) -> bool {
+    let counter = line.strip_suffix(']').and_then(|line| line.rsplit_once(" ["));
+    let done = counter.and_then(|(_, counter)| counter.split_once('/'));
+    line.starts_with(SIGNS) && done.is_some_and(|(done, _)| done.parse::<usize>().is_ok())
+}
+
 fn control_suffix(control: bool) -> &'static str {
     if control { " (control)" } else { "" }
 }
@@ -144,4 +149,17 @@ fn ended(case: &Case, control: bool, expected: bool, run: &SuiteRun) -> String {
     let case = format!("{}{}, {}", case.name, control_suffix(control), run.name());
     let line = format!("{sign} {case}: exit code {exit_code}{found}: {reason}");
     visible(&shorten(&line, LINE_CHARS)).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_of_the_summary_is_no_finished_run() {
+        assert!(is_line_of_run("✕ a, seed 1: exit code 1, lost: Lost element [4] [1/4]"));
+        for line in ["✕ a", "✓ a  4 of 4  valid", "✕ a [redis/set]", "runs to do: 4"] {
+            assert!(!is_line_of_run(line), "{line}");
+        }
+    }
 }

@@ -81,17 +81,20 @@ pub(crate) fn inherit_trend(previous: &Path, out: &Path) {
     }
 }
 
+/// A log gets whole lines, so that a sentence can be searched for and a command can be copied.
+fn summary_width() -> usize {
+    const LOG_WIDTH: usize = 2000;
+    let stdout = io::stdout();
+    let has_width = stdout.is_terminal() || std::env::var_os("COLUMNS").is_some();
+    if has_width { output::width(&stdout) } else { LOG_WIDTH }
+}
+
 /// Prints the results and appends them to the GitHub job summary, if there is one.
 pub(crate) fn print(results: &CampaignResults, out: &Path, json: bool) -> ExitCode {
     if json {
         print_json(results);
     } else {
-        let stdout = io::stdout();
-        let text = match stdout.is_terminal() {
-            true => results.terminal(out, output::width(&stdout)),
-            false => results.markdown(),
-        };
-        output::out(text.trim_end());
+        output::out(results.terminal(out, summary_width()).trim_end());
         output::out(format_args!("\nresults  {}", out.join(PAGE).display()));
     }
     JobSummary::open().append(|| results.job_summary());

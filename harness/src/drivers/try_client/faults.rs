@@ -102,6 +102,7 @@ async fn while_paused(
     let prepared = prepare(probes, &mut section).await;
     perform(cluster, cluster.names(), Task::Pause).await?;
     let is_paused = &Cell::new(true);
+    let mut connections_stayed = false;
     let answers = {
         let asked = probes.iter_mut().zip(&prepared);
         let asked =
@@ -113,6 +114,7 @@ async fn while_paused(
             let _ = timeout(reaction_time, asked.as_mut()).await;
             if let Err(reason) = sockets::break_connections(cluster.addresses()) {
                 section.find(&problem::LEFT_OUT, &format!("no connection was broken: {reason}"));
+                connections_stayed = true;
             }
             // A client that sends its request again needs running servers.
             let _ = timeout(reaction_time, asked.as_mut()).await;
@@ -135,6 +137,8 @@ async fn while_paused(
             section.show(answer, None);
             continue;
         }
+        // The resumed server has answered the first request, so a success shows no retry.
+        let found = found.filter(|it| !(connections_stayed && **it == problem::RETRIES));
         let is_excused = is_local && found == Some(&problem::EARLY_OK);
         section.show(answer, if is_excused { Some(&problem::NO_SERVER) } else { found });
         section.exchanges.extend(evidence);

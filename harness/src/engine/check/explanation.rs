@@ -3,9 +3,10 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
+use checkers::internal::with_blame;
 use checkers::linearizability::{RegisterSurvey, Symptom, shrink};
 use checkers::{Budget, CheckResult, Checker, Evidence, History, Value};
-use results::headline::{NOT_LINEARIZABLE, SYMPTOMS};
+use results::headline::{NOT_LINEARIZABLE, SYMPTOMS, anomaly};
 use results::internal::IMPLIED;
 use results::nemesis::NemesisLog;
 use results::nemesis::events::phase;
@@ -17,9 +18,10 @@ use super::Detail;
 const SMALLEST_LIMIT: Duration = Duration::from_secs(10);
 /// The step budget for checking each candidate subhistory.
 const SMALLEST_STEPS: u64 = 2_000_000;
+const STALE_READ: &str = "stale-read";
 
 /// Classifies a register violation, and puts the strongest and the first example of each symptom before
-/// the existing evidence.
+/// the existing evidence. Evidence that does not tell which answer is wrong is made to name it.
 pub(super) fn with_symptoms(
     result: CheckResult,
     checker: &dyn Checker,
@@ -43,19 +45,28 @@ pub(super) fn with_symptoms(
         add_possible_values(first, checker, &survey, budget);
     }
     let mut names: Vec<&str> = symptoms.iter().map(|symptom| symptom.name).collect();
-    // Violations on other keys that match no symptom must still be reported.
     let named: HashSet<&Value> = symptoms.iter().flat_map(|symptom| &symptom.registers).collect();
     let refuted = result.details.get("objects_invalid").and_then(Value::as_int).unwrap_or(1);
-    if (named.len() as i64) < refuted {
-        names.push(NOT_LINEARIZABLE);
-    }
     let CheckResult { verdict, algorithm, reason, evidence, details } = survey.add_totals(result);
     let reason = symptoms.first().map_or(reason, |symptom| symptom.example.sentence.clone());
-    let earlier: Vec<_> = symptoms.iter().filter_map(|symptom| survey.earlier_example(symptom)).collect();
-    let examples = symptoms.into_iter().map(|symptom| symptom.example).chain(earlier).map(Evidence::Finding);
-    let evidence = examples.chain(evidence).collect();
-    let result = CheckResult { verdict, algorithm, reason, evidence, details }.with(SYMPTOMS, names);
-    let implied = survey.implied();
+    let earlier = symptoms.iter().filter_map(|symptom| survey.earlier_example(symptom));
+    let examples = symptoms.iter().map(|symptom| symptom.example.clone()).chain(earlier);
+    let evidence = examples.map(Evidence::Finding).chain(evidence).collect();
+    let result = CheckResult { verdict, algorithm, reason, evidence, details };
+    let result = with_blame(result, history, keyed, &Vec::from_iter(named.iter().copied()), budget);
+    let mut implied = survey.implied();
+    let mut named_keys = named.len();
+    if symptoms.is_empty() && result.evidence.iter().any(|it| anomaly(it) == STALE_READ) {
+        named_keys = result.evidence.iter().filter(|it| anomaly(it) == STALE_READ).count();
+        names.push(STALE_READ);
+        // Files of users know these violations by the name of their proof.
+        implied.push(NOT_LINEARIZABLE);
+    }
+    // Violations on other keys that match no symptom must still be reported.
+    if (named_keys as i64) < refuted {
+        names.push(NOT_LINEARIZABLE);
+    }
+    let result = result.with(SYMPTOMS, names);
     if implied.is_empty() { result } else { result.with(IMPLIED, implied) }
 }
 

@@ -101,7 +101,7 @@ pub(super) fn fuse() -> Result<String, String> {
         MsFlags::MS_NOSUID | MsFlags::MS_NODEV,
         Some(options.as_str()),
     )
-    .map_err(|error| format!("could not mount: {error}"))?;
+    .map_err(|error| format!("could not mount on /tmp: {error}"))?;
     Ok("mounted a file system".to_owned())
 }
 

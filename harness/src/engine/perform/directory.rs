@@ -319,7 +319,7 @@ fn start_log(dir: &RunDir, role: Role) -> Result<Option<DefaultGuard>, AnyError>
     let to_stderr = matches!(role, Role::Command { is_verbose: true, .. }).then(|| {
         fmt::layer()
             .with_target(false)
-            .with_writer(std::io::stderr)
+            .with_writer(|| output::Log)
             .log_internal_errors(false)
             .with_filter(LevelFilter::INFO)
     });

@@ -29,6 +29,7 @@ use std::os::fd::{AsFd, FromRawFd, OwnedFd};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use machines::interrupt::Interrupt;
+use machines::output::runner_commands;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde::Deserialize;
@@ -43,6 +44,8 @@ const MAX_LINE_BYTES: u64 = 1 << 20;
 const MAX_WATCHED: usize = 16;
 /// With more requests waiting, the pipe is not read.
 const MAX_QUEUED: usize = 64;
+/// The parts of an answer that the test libraries print.
+const PRINTED: [&str; 4] = ["/error", "/result/text", "/result/summary", "/result/warnings"];
 
 pub(crate) struct TestLink {
     /// Until [`Self::listen`] takes it.
@@ -216,8 +219,20 @@ impl TestLink {
 
     /// The reader notices if the tests have gone.
     fn send(&self, message: &Json) {
+        let mut message = message.clone();
+        for place in PRINTED {
+            message.pointer_mut(place).into_iter().for_each(escape_runner_commands);
+        }
         let line = format!("{message}\n");
         let _ = lock(&self.output).write_all(&escape_separators(line.as_bytes()));
+    }
+}
+
+fn escape_runner_commands(value: &mut Json) {
+    match value {
+        Json::String(text) => *text = runner_commands::escape(text).into_owned(),
+        Json::Array(texts) => texts.iter_mut().for_each(escape_runner_commands),
+        _ => {}
     }
 }
 

@@ -96,6 +96,11 @@ impl Stored {
         self
     }
 
+    pub fn without_recovery(mut self) -> Self {
+        self.events.retain(|event| event["f"] != "recovery");
+        self
+    }
+
     /// A restart policy answers the exit.
     pub fn exit(self, node: &str, at: u64, code: u8) -> Self {
         let status = format!("exit code {code}");

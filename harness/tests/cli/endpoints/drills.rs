@@ -150,6 +150,7 @@ fn live_failed_upgrade_stops_at_the_first_node() {
 fn impossible_requests_are_bad_input() {
     for (run, error) in [
         ("quorum-kv --faults drill:failover", "has no drills"),
+        ("postgres --faults drill:schema", "with --opt sql=varied"),
         ("raft-kv --faults rolling:upgrade", "binary=OLD,NEW"),
         ("raft-kv --faults pause@clients", "client program"),
         ("redis --opt binary=true --faults drill:failover", "sentinel-failover"),

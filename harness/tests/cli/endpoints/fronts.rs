@@ -61,7 +61,8 @@ fn live_a_kept_connection_on_the_former_primary_is_a_warning() {
 fn live_new_connections_that_lead_astray_or_nowhere_fail_the_run() {
     let Some((primary, stray)) = Redis::start(&[]).zip(Redis::start(&[])) else { return };
     let closed = Port::reserve();
-    for (backend, text) in [(stray.address(), "broken: consistent"), (closed.address(), "on new connections")]
+    for (backend, text) in
+        [(stray.address(), "Data was not consistent"), (closed.address(), "on new connections")]
     {
         let front = Forwarder::to(primary.address());
         let ended =

@@ -148,7 +148,7 @@ fn the_faults_of_a_run_claim_nothing_for_the_reader() {
     let Some(nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     let faults = "-f network:delay=5ms --fault-interval 300ms";
     let args = format!("{} {faults}", with_reader(&nodes, &nodes[1].address()));
-    assert_says(&drill(&TestDir::new(), &args, || ()).stdout, "not tested: the reader under faults");
+    assert_says(&drill(&TestDir::new(), &args, || ()).stdout, "Not tested: the reader under faults");
 }
 
 #[test]

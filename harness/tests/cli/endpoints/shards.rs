@@ -119,5 +119,5 @@ fn live_a_shard_that_grants_no_lock_any_more_has_not_recovered() {
     );
     assert_eq!(nodes[1].request("config set min-replicas-to-write 1"), "OK");
     let stdout = run.end_within(LIMIT).stdout;
-    assert!(stdout.contains("broken: recovered"), "{stdout}");
+    assert!(stdout.contains("✕ The system did not recover"), "{stdout}");
 }

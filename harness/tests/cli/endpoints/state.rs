@@ -93,7 +93,7 @@ fn live_members_of_etcd_must_be_restored_from_one_snapshot() {
         path
     });
     for (snapshots, code, text) in [
-        ([newer.clone(), newer.clone()], 0, "not tested: equal older data on all members"),
+        ([newer.clone(), newer.clone()], 0, "Not tested: equal older data on all members"),
         ([older, newer], 1, "Members hold different data"),
     ] {
         Etcd::restore(&mut members, &snapshots);

@@ -54,7 +54,7 @@ fn live_a_resharding_must_take_the_keys_along() {
     let dir = TestDir::new();
     let stdout = drill(&dir, &of(&nodes, ""), || reshard(&nodes, false)).with_code(1).stdout;
     assert_says(&stdout, "2 of 96 witness keys");
-    assert_says(&stdout, "broken: consistent, keys on other slots");
+    assert_says(&stdout, "Data was not consistent, keys on other slots were lost");
     assert_says(
         &stdout,
         &format!("went from {} to {} without their keys", nodes[0].address(), nodes[1].address()),
@@ -104,7 +104,7 @@ fn an_evicted_witness_key_is_no_loss() {
     let lines = String::from_iter(events.iter().map(|event| format!("{event}\n")));
     std::fs::write(dir.latest().join("history.jsonl"), lines).unwrap();
     let stdout = finish(stormglass(["check", dir.latest().to_str().unwrap()])).with_code(0).stdout;
-    assert_says(&stdout, "not tested: keys on other slots");
+    assert_says(&stdout, "Not tested: keys on other slots");
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn search(behavior: &str, length: &str, command: &str, code: i32) {
     dir.file("case.toml", &suite(&run, "rate = '2/10'").replace("'valid'", "'invalid:lost-update'"));
     dir.file("suite.toml", &suite(&run, "at_least = 0"));
     let said = execute(dir.path(), &command.replace("RUN", &run)).with_code(code).stdout;
-    assert_eq!(said.replace('\\', "").contains("`cas`"), code == 2, "{command}: {said}");
+    assert_eq!(said.contains("`cas`"), code == 2, "{command}: {said}");
 }
 
 #[test]
@@ -159,7 +159,9 @@ fn paste_the_printed_entries(behavior: &str, suite_code: i32) {
         }
         assert!(read("index.html").contains("[[known]]\\n"));
 
-        dir.file(file, &format!("{text}{printed}"));
+        // A hunt prints one entry for each defect, and its summary has those of the other symptoms.
+        let needed = if file == "hunt.toml" { entries(&read("summary.md")) } else { printed };
+        dir.file(file, &format!("{text}{needed}"));
         let accepted = execute(dir.path(), &format!("suite {file}")).with_code(0).stdout;
         assert_eq!(entries(&accepted), "");
     }

@@ -1,6 +1,7 @@
 //! All commands agree on the failures of a run.
 
 mod excuses;
+mod kinds;
 mod known;
 mod searches;
 mod snapshots;

@@ -4,16 +4,19 @@ use checkers::internal::cold;
 
 use super::record::Record;
 use super::{RelatedFault, Relation};
+use crate::account::holder_stall::HolderStall;
 use crate::record::fault_classes::{Class, Effect};
 use crate::record::nemesis::active::FAULT_LOOKBACK;
 use crate::record::nemesis::network_call::CaughtCall;
 use crate::record::nemesis::{Attempt, Outcome};
 use crate::text::visible;
-use crate::text::words::{counted, distinct, list, moment};
+use crate::text::words::{counted, distinct, duration, list, moment};
 
 const MAX_FAULTS: usize = 20;
 const MAX_IN_SENTENCE: usize = 2;
 const MAX_NODES: usize = 3;
+/// The fault that ended a service can be dated this long after the last success, in ns.
+const CONFIRMATION: u64 = 500_000_000;
 
 /// The faults that are related to an interval, the most relevant first.
 #[derive(Default)]
@@ -54,6 +57,17 @@ impl<'a> Faults<'a> {
     pub(super) fn latest(record: &Record<'a>, time: u64) -> Self {
         let healed = injected(record).filter_map(healed_at).filter(|healed| *healed <= time).max();
         healed.map(|healed| Self::around(record, healed, healed, time)).unwrap_or_default().before()
+    }
+
+    /// Returns the faults under which lasting failures began at `time`, or else those that were healed last.
+    pub(super) fn leading_to(record: &Record<'a>, time: u64) -> Self {
+        let mut faults = Self::around(record, time, time.saturating_add(CONFIRMATION), time);
+        if faults.0.iter().all(|(_, relation)| *relation == Relation::Before) {
+            return Self::latest(record, time);
+        }
+        // The system kept serving under the faults that began long before.
+        cold::sort_by_key(&mut faults.0, |(attempt, _)| attempt.time.abs_diff(time));
+        faults
     }
 
     fn before(self) -> Self {
@@ -147,6 +161,27 @@ impl<'a> Faults<'a> {
         let subject =
             if self.0.len() == 1 { format!("fault {when} was") } else { format!("faults {when} were") };
         Some(format!("The {subject} {}.", named.join("; ")))
+    }
+
+    /// Like [`Faults::sentence`], but begins with the stall of a lock holder.
+    pub(super) fn sentence_with_stall(
+        &self,
+        record: &Record<'_>,
+        time: Option<u64>,
+        stall: HolderStall,
+    ) -> String {
+        let stalled = format!(
+            "Client {} stalled from {} to {}, for longer than its lease of {}.",
+            record.clients().number(stall.process),
+            moment(record.history.event(stall.from).time),
+            moment(record.history.event(stall.to).time),
+            duration(stall.lease)
+        );
+        match self.sentence(record, time) {
+            None => stalled,
+            Some(_) if injected(record).next().is_none() => format!("{stalled} No other fault was injected."),
+            Some(others) => format!("{stalled} {others}"),
+        }
     }
 
     /// Returns each kind of fault once, as its class and a label without nodes.

@@ -12,8 +12,9 @@ use super::faults::Faults;
 use super::record::Record;
 use super::titles::anomaly_title;
 use super::{FaultCount, Group};
+use crate::judgement::gravity::Gravity;
 use crate::judgement::headline::roles::{Shape, roles};
-use crate::judgement::headline::{is_violation, ranked};
+use crate::judgement::headline::{is_violation, ranked, strongest};
 use crate::record::check_results::{CheckerResult, FAILURES, TALLIES};
 use crate::record::evidence::{NOT_LINEARIZABLE, anomaly};
 use crate::record::evidence::{key, picture};
@@ -35,9 +36,11 @@ pub(super) fn by_checker(record: &Record<'_>) -> Vec<Vec<Group>> {
     for (checker, result) in invalid.filter(|(_, result)| !result.details.contains_key(FAILURES)) {
         let tallied =
             detail(result, TALLIES).as_object().into_iter().flatten().map(|(name, _)| name.as_str());
-        let names = distinct(
+        let mut names = distinct(
             result.evidence.iter().map(anomaly).chain(tallied).filter(|it| is_violation(result, it)),
         );
+        let main = strongest(result).map(|(_, evidence)| anomaly(evidence));
+        cold::sort_by_key(&mut names, |name| (Some(*name) != main, Gravity::of(name)));
         let groups =
             names.into_iter().take(MAX_KINDS).filter_map(|name| group(record, checker, result, name));
         let mut groups: Vec<Group> = groups.collect();
@@ -63,6 +66,10 @@ fn group<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult, name
         evidence.retain(|(_, proof)| !named.contains(&key(proof)));
         (tally, count, at_least) = (&Json::Null, 1, true);
     }
+    let blaming = evidence.iter().filter(|(index, _)| !result.particulars_at(*index).suspects.is_empty());
+    let blamed_keys = Vec::from_iter(blaming.map(|(_, it)| key(it)));
+    // The search names the operation at which it ended, and that need not be the wrong one.
+    evidence.retain(|(_, it)| !matches!(it, Evidence::Linearizability(_)) || !blamed_keys.contains(&key(it)));
     let strongest = evidence.first().map(|&(index, it)| (it, roles(it, &result.particulars_at(index)).shape));
     let unit = match strongest {
         Some((_, Shape::NotInSet(_) | Shape::NotInQueue(_))) => "element",
@@ -92,6 +99,9 @@ fn group<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult, name
     }
     let tallied = |field: &str| record.time(tally[field].as_u64());
     let times = || cases.iter().filter_map(|case| case.time);
+    // A proof is tallied at its last operation, which may come after the wrong answer.
+    let is_one_blamed = count == 1 && !blamed_keys.is_empty();
+    let bound = |field: &str| tallied(field).filter(|_| !is_one_blamed);
     Some(Group {
         anomaly: clean(anomaly_name(name), 60),
         title: strongest.map_or_else(|| anomaly_title(name), |(it, shape)| kind_title(result, it, shape)),
@@ -100,8 +110,8 @@ fn group<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult, name
         at_least,
         amount,
         sampled: tallied("first").is_none() && (at_least || count > cases.len() as u64),
-        first: times().chain(tallied("first")).min(),
-        last: times().chain(tallied("last")).max(),
+        first: times().chain(bound("first")).min(),
+        last: times().chain(bound("last")).max(),
         // The gap of a loss only says how long the run went on.
         longest: tallied("longest")
             .or(cases.iter().filter_map(|case| case.gap).max())

@@ -11,6 +11,7 @@ mod faults;
 mod groups;
 mod leaders;
 mod next_step;
+mod onset;
 mod outcomes;
 mod parts;
 mod record;
@@ -67,6 +68,12 @@ impl Explanation {
         explanation.notes.extend(crate::account::room::revisions(log));
         user_tests::amend(&record, &mut explanation);
         explanation
+    }
+
+    /// Lists the kinds of violations besides that of the title, the gravest first.
+    pub(crate) fn other_kinds(&self) -> Option<String> {
+        let others = self.groups.iter().skip(1).map(|it| format!("{}: {}", it.title, it.amount));
+        Some(Vec::from_iter(others).join("; ")).filter(|text| !text.is_empty())
     }
 
     /// Returns the title and the sentence on one line.

@@ -43,6 +43,7 @@ fn advice(
             false => roles.iter().any(|role| !role.is_own && role.nodes.len() > 1),
         },
         has_disk: uses_disk && !(spares_disks && is_loss(evidence)),
+        has_leaders: record.log.leaders().iter().any(|sample| !sample.claims.is_empty()),
     };
     let has = |f: &str| quoted(evidence).iter().any(|it| it.f == f);
     let is_duplicate_id = has("generate") && anomaly_name(anomaly(evidence)) == "duplicated";

@@ -1,9 +1,9 @@
 //! Explains the results that have no evidence of a violation.
 
-use checkers::internal::cold;
 use checkers::{EventType, Verdict};
 
 use super::faults::{Faults, healed_at, injected};
+use super::onset::failing_since;
 use super::record::Record;
 use super::{Explanation, Outcome, parts};
 use crate::account::log_step::LogStep;
@@ -30,8 +30,6 @@ use crate::text::stack_trace::abridged;
 use crate::text::words::{clean, duration, later_failure, moment, sentence};
 
 const LOG_LINES: usize = 10;
-/// The fault that ended the service can be dated this long after the last success, in ns.
-const CONFIRMATION: u64 = 500_000_000;
 
 fn plain(outcome: Outcome, title: &str, text: &str, next_step: Option<&str>) -> Explanation {
     Explanation {
@@ -229,17 +227,14 @@ fn still_unavailable(record: &Record<'_>) -> Explanation {
         let served = later.any(|it| it.event_type == EventType::Ok && it.node.map(|it| it.as_str()) == node);
         (!served).then_some(failure)
     });
-    let time = down_since.or_else(|| record.failing_since()).or(began);
-    let faults = time.map(|time| Faults::around(record, time, time.saturating_add(CONFIRMATION), time));
-    let mut faults = faults.unwrap_or_default();
-    // The system kept serving under the faults that began long before.
-    cold::sort_by_key(&mut faults.0, |(attempt, _)| down_since.map(|time| attempt.time.abs_diff(time)));
+    let onset = down_since.or_else(|| failing_since(record, None));
+    let time = onset.or(began);
+    let faults = time.map(|time| Faults::leading_to(record, time)).unwrap_or_default();
     let after = faults.phrase_after(record).map(|phrase| format!(" {phrase}"));
     let waited = results.recovery.seconds.map(|it| format!(" after a wait of {it:.1} s")).unwrap_or_default();
-    let text = format!(
-        "It was still unavailable{waited} at the end of the run. {}",
-        sentence(&results.recovery.reason)
-    );
+    let has_served_since = last_ok.is_some() && down_since.is_none();
+    let state = if has_served_since { "still worked only in part" } else { "was still unavailable" };
+    let text = format!("It {state}{waited} at the end of the run. {}", sentence(&results.recovery.reason));
     let node = restart.as_ref().and_then(|it| it.node.as_ref()).map(|node| record.shown(node));
     let since = time.map(|time| format!(" from {} on", record.in_logs(time))).unwrap_or_default();
     let next = match &node {

@@ -2,6 +2,7 @@
 
 use super::Explanation;
 use super::faults::Faults;
+use super::onset::failing_since;
 use super::record::Record;
 use crate::account::log_step::LogStep;
 use crate::evidence::claims::unseen::last_healing;
@@ -55,10 +56,15 @@ pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Exp
     }
     let Some(unrecovered) = Unrecovered::of(record.log) else { return general };
     let since = match &unrecovered {
-        Unrecovered::Part(_) => record.failing_since().unwrap_or_else(|| last_healing(record.log)),
+        Unrecovered::Part(part) => {
+            failing_since(record, Some(part)).unwrap_or_else(|| last_healing(record.log))
+        }
         Unrecovered::Call(call) => call.span.0,
     };
-    let faults = Faults::latest(record, since);
+    let faults = match unrecovered {
+        Unrecovered::Part(_) => Faults::leading_to(record, since),
+        Unrecovered::Call(_) => Faults::latest(record, since),
+    };
     let recovery = &record.results.recovery;
     let waited = recovery.seconds.map(|it| format!("after a wait of {it:.1} s, ")).unwrap_or_default();
     let mut explanation = Explanation {
@@ -71,6 +77,10 @@ pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Exp
     };
     match unrecovered {
         Unrecovered::Part(part) => {
+            let part_of_log = format!(" from {} on", record.in_logs(since));
+            if let Some(step) = explanation.log_step.take_if(|step| step.nodes.is_empty()) {
+                explanation.advise_reading(LogStep { part: part_of_log, ..step });
+            }
             explanation.title = clean(
                 &record.shown(&format!("The system did not recover: {} keep failing", part.name())),
                 300,

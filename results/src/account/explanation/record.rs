@@ -1,24 +1,18 @@
 //! Looks up nodes, times and neighbouring operations in the history.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 
 use checkers::evidence::QuotedOperation;
-use checkers::internal::cold;
 use checkers::{EventType, History, OpStatus, Operation};
 
 use crate::account::contrast::Contrast;
 use crate::account::wall_clock::WallClock;
-use crate::evidence::answers::is_served;
-use crate::evidence::thresholds::clients::REFUSALS_OF_READ_ONLY;
 use crate::record::addresses::Addresses;
 use crate::record::deployment::{Deployment, deployment_of};
 use crate::record::evidence::granted_by;
 use crate::record::evidence::quoted;
 use crate::record::lanes::Clients;
 use crate::record::nemesis::NemesisLog;
-use crate::record::nemesis::events::phase;
-use crate::record::reader::ReaderEvent;
 use crate::record::run_results::RunResults;
 use crate::record::stored_plan::StoredPlan;
 use crate::text::words::{clean, moment};
@@ -94,36 +88,6 @@ impl<'a> Record<'a> {
     pub(super) fn in_logs(&self, ns: u64) -> String {
         let clock = WallClock::of(self.log);
         if self.plan.endpoints.is_empty() || clock.0.is_none() { moment(ns) } else { clock.time_of_day(ns) }
-    }
-
-    /// Returns when the lasting failures of running servers began, which no fault of the run dates.
-    ///
-    /// That is the first request of an operation that never succeeded again. If every operation still succeeds at
-    /// times, it is the first failure after the longest time without one, also at a reader. If no request has failed,
-    /// the cause can lie anywhere in the load.
-    pub(super) fn failing_since(&self) -> Option<u64> {
-        self.plan.endpoints.first()?;
-        let end = self.log.start_of(phase::FINAL_READS).unwrap_or(u64::MAX);
-        let mut unbroken = BTreeMap::<&str, Vec<u64>>::new();
-        let mut failures = vec![self.log.start_of(phase::LOAD)?];
-        for operation in self.history.operations().filter(|it| it.invocation.time < end) {
-            let Some(completion) = operation.completion_event().filter(|it| !it.process.is_nemesis()) else {
-                continue;
-            };
-            let times = unbroken.entry(completion.f.as_str()).or_default();
-            if completion.event_type == EventType::Ok {
-                times.clear();
-            } else if !is_served(&completion) {
-                times.push(operation.invocation.time);
-                failures.push(operation.invocation.time);
-            }
-        }
-        let reads = ReaderEvent::of(self.log).map(|reader| reader.reads).unwrap_or_default();
-        failures.extend(reads.iter().filter(|read| read.error.is_some()).map(|read| read.from));
-        cold::sort_by_key(&mut failures, |time| *time);
-        let lasting = unbroken.values().filter(|times| times.len() as u64 >= REFUSALS_OF_READ_ONLY);
-        let after_calm = failures.windows(2).max_by_key(|pair| pair[1].saturating_sub(pair[0]));
-        lasting.map(|times| times[0]).min().or(after_calm.map(|pair| pair[1])).or(failures.first().copied())
     }
 
     /// Formats when an operation completed, or else when it began.

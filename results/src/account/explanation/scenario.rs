@@ -14,7 +14,7 @@ pub(super) fn amend(explanation: &mut Explanation, case: &Case) {
     explanation.comparison = scenarios::table(case);
     explanation.notes.extend(case.acceptance.iter().map(|line| clean(line, 400)));
     explanation.log_step = None;
-    let system = checkers::internal::System { has_replicas: false, has_disk: true };
+    let system = checkers::internal::System { has_replicas: false, has_disk: true, has_leaders: false };
     explanation.next_step =
         AnomalyFacts::of(&case.anomaly).map(|it| sentence(&format!("Check {}", it.advice(system))));
 }

@@ -171,8 +171,13 @@ pub(super) fn reported(
     if let Some(addition) = contrast.and_then(|it| it.addition.as_ref()) {
         return format!("{text} {addition}");
     }
-    let Some(last) = roles.reveals.filter(|it| record.time(it.ret_time).is_some()) else { return text };
+    let Some(last) = roles.reveals else { return text };
     let (by, now) = (record.via("by", last), record.ended(last));
+    // The node of a stale read is the place to look, also in a history without times.
+    let names_stale_node = anomaly(evidence) == "stale-read" && !by.is_empty();
+    if record.time(last.ret_time).is_none() && !names_stale_node {
+        return text;
+    }
     if by.is_empty() && text.contains(&now) {
         return text;
     }

@@ -1,20 +1,22 @@
 //! Explains a violation by its strongest case.
 
 use checkers::evidence::QuotedOperation;
-use checkers::internal::cold;
+use checkers::internal::{Picture, cold};
 use checkers::registry::anomaly_name;
 use checkers::{Evidence, Value};
 
 use super::case::{Placed, kind_title, place};
+use super::faults::Faults;
 use super::record::Record;
 use super::{Explanation, KeyOperation, Outcome, Role, groups, leaders, sentences};
 use crate::account::contrast::Contrast;
+use crate::account::holder_stall::HolderStall;
 use crate::account::log_step::LogStep;
 use crate::judgement::headline::roles::found;
 use crate::judgement::headline::roles::{Roles, Shape};
 use crate::judgement::headline::strongest;
 use crate::record::check_results::CheckerResult;
-use crate::record::evidence::{anomaly, quoted};
+use crate::record::evidence::{anomaly, picture, quoted};
 use crate::record::limits::Limit;
 use crate::record::topology::ShardsEvent;
 use crate::text::words::{clean, distinct, list, name, sentence, value};
@@ -99,13 +101,15 @@ pub(super) fn explain<'a>(
     };
     // The faults around one operation need not explain a percentile or a share.
     let fault_phrase = || faults.phrase(record).filter(|_| !Limit::depends_on_length(anomaly(evidence)));
-    title.extend(cause.or(released).or_else(fault_phrase).map(|cause| format!(", {cause}")));
+    let stall = stall(record, evidence, release.as_ref(), roles);
+    let stalled = stall.map(|_| "after a lock holder stalled".to_owned());
+    title.extend(cause.or(released).or(stalled).or_else(fault_phrase).map(|cause| format!(", {cause}")));
     let operations = operations(record, evidence, roles, contrast.as_ref(), release.as_ref());
     let is_cycle = matches!(evidence, Evidence::TransactionCycle(_));
     let mut explanation = Explanation {
         title,
         sentence: case.sentence,
-        fault_sentence: faults.sentence(record, case.time).or_else(|| stored_faults(record, case.time)),
+        fault_sentence: fault_sentence(record, &faults, case.time, stall),
         notes,
         anomaly: Some(clean(anomaly_name(anomaly(evidence)), 60)),
         key: case.key,
@@ -135,6 +139,31 @@ pub(super) fn explain<'a>(
         super::scenario::amend(&mut explanation, &case);
     }
     explanation
+}
+
+/// Returns the stall of the client that released the lock of another, or else of the one that shows the violation.
+fn stall(
+    record: &Record<'_>,
+    evidence: &Evidence,
+    release: Option<&QuotedOperation>,
+    roles: Roles<'_>,
+) -> Option<HolderStall> {
+    if picture(evidence) != Picture::Locks {
+        return None;
+    }
+    release.into_iter().chain(roles.reveals).find_map(|it| HolderStall::leading_to(record.history, it.call))
+}
+
+fn fault_sentence(
+    record: &Record<'_>,
+    faults: &Faults<'_>,
+    time: Option<u64>,
+    stall: Option<HolderStall>,
+) -> Option<String> {
+    match stall {
+        Some(stall) => Some(faults.sentence_with_stall(record, time, stall)),
+        None => faults.sentence(record, time).or_else(|| stored_faults(record, time)),
+    }
 }
 
 /// Names the faults without a history, if the stored headline is about the same moment.

@@ -43,7 +43,7 @@ pub(crate) struct Outage {
     ended_at: Option<String>,
     pub(crate) seconds: f64,
     /// Whether the outage lasted until the end of the run.
-    ongoing: bool,
+    pub(crate) ongoing: bool,
     /// `all`, `writes`, `reads` or the name of an operation.
     operations: String,
     /// The only affected server, by address if it has one.

@@ -172,7 +172,7 @@ fn summary_shows_the_overview_at_any_width() {
         ] {
             assert!(words.contains(part), "{part} is not in\n{text}");
         }
-        assert!(!text.contains("recovery") && words.contains("not shown: consistent"), "{text}");
+        assert!(!text.contains("  recovery ") && words.contains("? Consistency is unknown"), "{text}");
     }
     let markdown = summary.markdown();
     assert!(markdown.contains("| 4.0 s | writes |") && markdown.contains("&lt;b&gt;\\|"), "{markdown}");

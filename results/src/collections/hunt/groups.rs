@@ -7,6 +7,7 @@ use checkers::internal::AnomalyFacts;
 
 use super::{Finding, Hunt};
 use crate::judgement::kind::FailureKind;
+use crate::judgement::known::wanted::{WantedEntry, as_toml};
 use crate::record::limits::Limit;
 
 /// A finding goes with another that this share of its runs has.
@@ -39,6 +40,28 @@ impl Hunt {
         let (mut failing, apart): (Vec<_>, Vec<_>) = led.partition(|(lead, _)| lead.fails());
         failing.extend(apart);
         failing
+    }
+
+    /// Returns the `[[known]]` table of each finding that stands for its group.
+    pub fn wanted_entries(&self) -> Option<String> {
+        as_toml(&self.split_entries().0)
+    }
+
+    /// Returns how many more tables the other findings of the groups need.
+    pub fn further_entry_count(&self) -> usize {
+        self.split_entries().1.len()
+    }
+
+    /// Returns the first table of each group, and all others.
+    pub(super) fn split_entries(&self) -> (Vec<WantedEntry>, Vec<WantedEntry>) {
+        let mut first = Vec::new();
+        let mut further = Vec::new();
+        for (lead, others) in self.listed() {
+            let mut entries = [lead].into_iter().chain(others).filter_map(Finding::wanted_entry);
+            first.extend(entries.next());
+            further.extend(entries);
+        }
+        (first, further)
     }
 
     /// Stores in each finding the fingerprint under which it is listed.

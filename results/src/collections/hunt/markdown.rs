@@ -1,10 +1,10 @@
 //! Renders a hunt as `summary.md`, which is also the summary of a CI job.
 
 use super::{Cell, Hunt};
-use crate::judgement::known::wanted::TO_ACCEPT;
+use crate::judgement::known::wanted::{TO_ACCEPT, as_toml};
 use crate::outputs::summary::markdown::{fenced, markdown};
 use crate::text::visible_command;
-use crate::text::words::upper_first;
+use crate::text::words::{plain_count, upper_first};
 
 const MAX_CHARS: usize = 2000;
 
@@ -24,7 +24,10 @@ impl Hunt {
             blocks.extend(finding.caveat().map(str::to_owned));
             let facts = [
                 ("Seen in", Some(self.frequency(finding))),
-                ("Also", Some(related.join("; ")).filter(|names| !names.is_empty())),
+                (
+                    "Other symptoms, probably of the same defect",
+                    Some(related.join("; ")).filter(|names| !names.is_empty()),
+                ),
                 ("Shrunk", finding.shrinking().map(str::to_owned)),
                 ("Files", finding.folder.clone()),
             ];
@@ -35,8 +38,15 @@ impl Hunt {
                     + &fenced("sh", &visible_command(&finding.rerun)),
             );
         }
-        if let Some(entries) = self.wanted_entries() {
+        let (first, further) = self.split_entries();
+        if let Some(entries) = as_toml(&first) {
             blocks.push(format!("### Known issues\n\n{TO_ACCEPT}\n\n{}", fenced("toml", &entries)));
+        }
+        if let Some(entries) = as_toml(&further) {
+            let symptoms = plain_count(further.len(), "other symptom");
+            blocks.push(format!("<details><summary>Also add the entries for {symptoms}</summary>"));
+            blocks.push(fenced("toml", &entries));
+            blocks.push("</details>".to_owned());
         }
         blocks.push("### What was tested\n\nEach cell has runs / faults / successful operations.".to_owned());
         let row = |first: &str, cell: &dyn Fn(&String) -> String| {

@@ -67,6 +67,7 @@ impl Hunt {
         self.calls_agree = self.calls_agree.max(other.calls_agree);
         add_points(&mut self.points, other.points);
         add_points(&mut self.call_points, other.call_points);
+        self.call_point_meanings.extend(other.call_point_meanings);
         self.longest_outage_seconds = self.longest_outage_seconds.max(other.longest_outage_seconds);
         self.undrawn_values.retain(|value| other.undrawn_values.contains(value));
         if let Some(coverage) = &other.scenarios {

@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::collections::suite::{KnownIssue, Shard};
 use crate::judgement::known::NO_FAULTS;
-use crate::judgement::known::wanted::as_toml;
 use crate::judgement::rules::room::Damage;
 use crate::judgement::tested::Operations;
 use crate::record::exit_code;
@@ -28,6 +27,7 @@ pub use finding::Finding;
 pub const HUNT: &str = "hunt.json";
 /// Fewer runs or faults than this say nothing about a system.
 const MIN_TESTED: u64 = 5;
+const MAX_EXPLAINED_POINTS: usize = 3;
 /// A long run with many trials tests as much as several short ones. This many faults replace those runs.
 const FAULTS_FOR_RUNS: u64 = MIN_TESTED * MIN_TESTED;
 /// In one run, a fault may be skipped by chance.
@@ -124,6 +124,9 @@ pub struct Hunt {
     pub points: BTreeMap<String, Point>,
     /// The same among the network calls of the user's code.
     pub call_points: BTreeMap<String, Point>,
+    /// Each of those in plain words.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub call_point_meanings: BTreeMap<String, String>,
     /// What its scenarios have tested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scenarios: Option<Coverage>,
@@ -348,11 +351,6 @@ impl Hunt {
         self.tested >= self.runs.div_ceil(2).max(1)
     }
 
-    /// Returns the `[[known]]` tables that would accept its findings.
-    pub fn wanted_entries(&self) -> Option<String> {
-        as_toml(&Vec::from_iter(self.findings.iter().filter_map(Finding::wanted_entry)))
-    }
-
     /// Returns a known issue that must occur, and has not. Another shard may show it.
     fn vanished(&self) -> Option<&KnownIssue> {
         let is_whole = self.shard.is_none() && self.weakness().is_none();
@@ -517,7 +515,7 @@ impl Hunt {
         let points = |is_tried: bool| {
             let all = self.points.iter().chain(&self.call_points);
             let missed = all.filter(|(_, it)| it.reached == 0 && (it.tried > 0) == is_tried);
-            missed.map(|(name, _)| name.clone()).collect()
+            self.with_meanings(missed.map(|(name, _)| name.clone()).collect())
         };
         let mut gaps = vec![
             ("runs cut off at the end".to_owned(), self.cut_off_runs.iter().map(CutOffRun::line).collect()),
@@ -526,7 +524,7 @@ impl Hunt {
             ("assertions never reached".to_owned(), assertions.map(|(message, _)| message.clone()).collect()),
             ("points never reached".to_owned(), points(true)),
             ("points not tried".to_owned(), points(false)),
-            ("values of `vary` never drawn".to_owned(), self.undrawn_values.clone()),
+            ("option values never tried".to_owned(), self.undrawn_values.clone()),
             ("faults left out after their finding".to_owned(), self.spent_faults.iter().cloned().collect()),
         ];
         let untested = format!(
@@ -537,6 +535,16 @@ impl Hunt {
         gaps.extend(self.left_out.clone());
         gaps.retain(|(_, names)| !names.is_empty());
         gaps
+    }
+
+    /// Explains the first points at calls, from which a reader can tell the others.
+    fn with_meanings(&self, mut points: Vec<String>) -> Vec<String> {
+        let known =
+            points.iter_mut().filter_map(|name| Some((self.call_point_meanings.get(name.as_str())?, name)));
+        for (meaning, name) in known.take(MAX_EXPLAINED_POINTS) {
+            *name = format!("{name} ({meaning})");
+        }
+        points
     }
 
     /// Returns lines that say how many points were tested, and how long the outages were.

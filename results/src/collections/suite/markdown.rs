@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use super::Skipped;
 use super::campaign::CampaignResults;
-use super::view::{CaseView, RunView, address, damage, listed, notable_runs, ranked_cases, sign};
+use super::defects::{Defect, defects, wanted_entries};
+use super::view::{CaseView, address, damage, listed, ranked_cases, sign};
 use crate::judgement::known::wanted::{TO_ACCEPT, as_toml};
 use crate::outputs::summary::markdown::fenced;
 use crate::record::exit_code;
@@ -38,7 +39,8 @@ impl CampaignResults {
 
     fn summary(&self, link: &dyn Fn(&str) -> String) -> String {
         let views = self.views();
-        let (cases, runs) = (ranked_cases(&views), notable_runs(&views));
+        let cases = ranked_cases(&views);
+        let defects = defects(&views);
         let mut out = format!("# {}\n\n{}\n", cell(&self.suite.title), self.heading(&views).line());
         list(&mut out, &mut damage(&views).into_iter().map(|text| sentence(text)));
         let mut facts: Vec<_> =
@@ -48,15 +50,16 @@ impl CampaignResults {
             let _ = writeln!(out, "\n{}", facts.join(" · "));
         }
         list(&mut out, &mut self.problems.iter().chain(&self.notes).map(|text| sentence(text)));
-        let notes = fitting(&mut runs.iter().take(MAX_NOTES).map(|run| run_note(run, link)));
-        let (failures, others) = notes.split_at(runs[..notes.len()].partition_point(|run| run.fails));
+        let notes = fitting(&mut defects.iter().take(MAX_NOTES).map(|defect| defect_note(defect, link)));
+        let failing = defects[..notes.len()].partition_point(|defect| defect.first.fails);
+        let (failures, others) = notes.split_at(failing);
         let (leading, further) = failures.split_at(failures.len().min(MAX_LEADING));
         section(&mut out, "Failures", leading);
         self.write_cases(&mut out, &cases);
         section(&mut out, "More failures", further);
         section(&mut out, "Results that do not fail their case", others);
-        if notes.len() < runs.len() {
-            let _ = writeln!(out, "\nAnd {} more, in results.json.", runs.len() - notes.len());
+        if notes.len() < defects.len() {
+            let _ = writeln!(out, "\nAnd {} more, in results.json.", defects.len() - notes.len());
         }
         self.write_trend(&mut out, &views);
         out
@@ -140,15 +143,16 @@ fn section(out: &mut String, title: &str, notes: &[String]) {
 fn row(view: &CaseView<'_>) -> String {
     let case = view.case;
     let name = code(&case.name);
-    if let Some(reason) = view.skip_reason().filter(|_| view.runs.is_empty()) {
-        return format!("| – | {name} | skipped: {} | | | |", cell(reason));
+    if let Some(reason) = view.reason_in_row() {
+        return format!("| – | {name} | skipped: {} | | | |", sentence(reason));
     }
     let seconds = case.median_seconds().map_or("–".to_owned(), |seconds| format!("{seconds:.1}"));
     let (sign, share, found, controls) = (view.sign(), view.share(), cell(&view.found()), view.controls());
     format!("| {sign} | {name} | {share} | {seconds} | {found} | {controls} |")
 }
 
-fn run_note(view: &RunView<'_>, link: &dyn Fn(&str) -> String) -> String {
+fn defect_note(defect: &Defect<'_, '_>, link: &dyn Fn(&str) -> String) -> String {
+    let view = defect.first;
     let finding = view.finding();
     let mut note = format!("### {} {}\n\n", view.sign(), sentence(&finding.title));
     let _ = writeln!(note, "{} · {}\n", code(&view.case.name), cell(&view.caption(&finding)));
@@ -164,9 +168,10 @@ fn run_note(view: &RunView<'_>, link: &dyn Fn(&str) -> String) -> String {
         .collect();
     let _ = writeln!(note, "{}", sentences.join(" "));
     let files = view.files().map(|(label, path)| format!("{label}: {}", link(&path)));
-    list(&mut note, &mut files.into_iter().chain(view.other_results(sentence)));
+    let extent = defect.extent().map(|extent| format!("seen in {extent}"));
+    list(&mut note, &mut extent.into_iter().chain(files).chain(defect.other_results(sentence)));
     note += &format!("\n{}", command(&view.rerun()));
-    if let Some(entries) = as_toml(view.wanted()) {
+    if let Some(entries) = as_toml(wanted_entries(std::slice::from_ref(defect))) {
         note += &format!("\n\n{TO_ACCEPT}\n\n{}", fenced("toml", &entries).trim_end());
     }
     note

@@ -7,6 +7,7 @@
 pub(crate) mod brief;
 pub mod campaign;
 mod category;
+mod defects;
 mod finding;
 pub(crate) mod handover;
 mod heading;

@@ -310,6 +310,20 @@ fn terminal_output_is_a_plain_table_that_fits_the_window() {
 }
 
 #[test]
+fn runs_with_one_defect_are_described_once_and_hide_no_other_result() {
+    let results = judged(plan(0, 1, 4), "", |key| match key.seed {
+        2 => vec![1, 255],
+        3 => vec![3],
+        _ => vec![1],
+    });
+    for text in [results.markdown(), results.job_summary(), results.terminal(Path::new("out"), 200)] {
+        assert_eq!(text.matches("reason 1").count(), 1, "{text}");
+        assert_contains(&text, &["3 runs: seed 1, seed 2, seed 4", "reason 3"]);
+        assert_contains(&text, &["seed 2, another attempt: exit code 255"]);
+    }
+}
+
+#[test]
 fn the_heading_names_unfinished_and_missing_shards() {
     let mut plan = plan(7, 1, 6);
     (plan.shards, plan.cases[0].shards) = (Some(3), vec![1, 1, 2, 2, 3, 3]);

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::campaign::CampaignResults;
 use super::category::Category;
+use super::defects::defect_key;
 use super::view::{CaseView, RunView, address, damage, listed, ranked_cases, report_path};
 use crate::account::suite_run::SuiteRun;
 use crate::judgement::known::wanted::as_toml;
@@ -100,7 +101,7 @@ fn of_run(view: &RunView<'_>, worst: Option<usize>) -> Value {
         run["finding"] = json!({
             "rank": view.rank,
             "fails": view.fails,
-            "defect": (view.control, sentence(view.run.anomalies.first().unwrap_or(&finding.title))),
+            "defect": sentence(&defect_key(view)),
             "title": sentence(&finding.title),
             "caption": view.caption(&finding),
             "sentence": sentence(&finding.sentence),
@@ -140,6 +141,7 @@ fn of_case(view: &CaseView<'_>, earlier: &str) -> Value {
         "exit_code": view.verdict.exit_code,
         "status": status(view),
         "share": view.share(),
+        "skip_reason": view.reason_in_row().map(sentence),
         "seconds": case.median_seconds(),
         "took": view.runs.iter().map(|it| it.run.took).sum::<f64>(),
         "found": sentence(&view.found()),

@@ -1,15 +1,16 @@
-//! Renders suite results for a terminal. The failures and the verdict come last, where they stay in view.
+//! Renders suite results for a terminal or a log. The failures and the verdict come last, where they stay in view.
 
 use std::path::Path;
 
 use super::campaign::CampaignResults;
-use super::view::{CaseView, RunView, damage, listed, notable_runs, ranked_cases};
-use crate::judgement::known::wanted::{TO_ACCEPT, WantedEntry, as_toml};
+use super::defects::{Defect, defects, wanted_entries};
+use super::view::{CaseView, damage, listed, ranked_cases};
+use crate::judgement::known::wanted::{TO_ACCEPT, as_toml};
 use crate::text::words::plain_count;
 use crate::text::{columns, visible, visible_command, wrap, wrap_command};
 
 const MAX_CASES: usize = 200;
-const MAX_RUNS: usize = 10;
+const MAX_DEFECTS: usize = 10;
 const MAX_NOTES: usize = 20;
 /// The maximum number of lines for one sentence.
 const MAX_LINES: usize = 12;
@@ -33,11 +34,14 @@ impl CampaignResults {
         text.add("", &facts.join(" · "));
         text.table(&cases[..cases.len().min(MAX_CASES)]);
         text.omitted(cases.len(), MAX_CASES, "more case");
-        let runs = notable_runs(&views);
-        runs.iter().take(MAX_RUNS).for_each(|run| text.run(run, dir));
+        let defects = defects(&views);
+        let shown = &defects[..defects.len().min(MAX_DEFECTS)];
+        for defect in shown {
+            text.defect(defect, dir);
+        }
         text.gap();
-        text.omitted(runs.len(), MAX_RUNS, "more run");
-        text.wanted_entries(&runs[..runs.len().min(MAX_RUNS)]);
+        text.omitted(defects.len(), MAX_DEFECTS, "more result");
+        text.wanted_entries(shown);
         let mut notes = [self.problems.clone(), self.notes.clone()].concat();
         for (label, names) in self.changes(&views) {
             notes.push(format!("{label}: {}", listed(&names, |name| (*name).to_owned())));
@@ -45,8 +49,14 @@ impl CampaignResults {
         // One missing prerequisite often explains many cases.
         let mut shared: Vec<(String, Vec<&str>)> = Vec::new();
         let mut positions = std::collections::HashMap::new();
-        for view in cases {
-            for note in view.notes() {
+        for (row, view) in cases.into_iter().enumerate() {
+            let mut of_case = view.notes();
+            if let Some(reason) = view.reason_in_row().filter(|_| row < MAX_CASES) {
+                let missing = view.missing();
+                let has_one_cause = missing.len() == 1;
+                of_case.retain(|note| note != reason && !(has_one_cause && missing.contains(note)));
+            }
+            for note in of_case {
                 let at = *positions.entry(note.clone()).or_insert(shared.len());
                 shared.extend((at == shared.len()).then(|| (note, Vec::new())));
                 shared[at].1.push(&view.case.name);
@@ -67,7 +77,7 @@ impl CampaignResults {
 
 impl Text {
     fn add(&mut self, prefix: &str, text: &str) {
-        let indent = prefix.chars().count();
+        let indent = columns(prefix);
         for (number, line) in wrap(text, self.width - indent, MAX_LINES).iter().enumerate() {
             self.lines.push(format!("{:indent$}{line}", if number == 0 { prefix } else { "" }));
         }
@@ -92,21 +102,25 @@ impl Text {
         }
         self.gap();
         let head = ["case", "as expected", "detected", "found", "control"].map(str::to_owned);
-        let mut rows = vec![(" ", head.clone())];
+        let mut rows = vec![(" ", head.clone(), None)];
         for view in cases {
             let seconds =
                 view.case.median_seconds().map_or("–".to_owned(), |seconds| format!("{seconds:.1} s"));
             let cells = [view.case.name.clone(), view.share(), seconds, view.found(), view.controls()];
-            rows.push((view.sign(), cells.map(|cell| visible(&cell).into_owned())));
+            rows.push((view.sign(), cells.map(|cell| visible(&cell).into_owned()), view.reason_in_row()));
         }
         let used =
-            (0..head.len()).filter(|at| *at == 0 || rows[1..].iter().any(|(_, cells)| cells[*at] != "–"));
-        let width = |at: usize| rows.iter().map(|(_, cells)| columns(&cells[at])).max().unwrap_or(0);
+            (0..head.len()).filter(|at| *at == 0 || rows[1..].iter().any(|(_, cells, _)| cells[*at] != "–"));
+        let width = |at: usize| rows.iter().map(|(_, cells, _)| columns(&cells[at])).max().unwrap_or(0);
         let mut widths: Vec<_> = used.map(|at| (at, width(at))).collect();
         let others: usize = widths[1..].iter().map(|(_, width)| width + 2).sum();
         widths[0].1 = widths[0].1.min(self.width.saturating_sub(others + 2));
         let fits = widths[0].1 >= head[0].len();
-        for (mut sign, mut cells) in rows.into_iter().skip(usize::from(!fits)) {
+        for (mut sign, mut cells, skip_reason) in rows.into_iter().skip(usize::from(!fits)) {
+            if let Some(reason) = skip_reason {
+                self.skipped_row(sign, &cells[0], widths[0].1, reason);
+                continue;
+            }
             if !fits || columns(&cells[0]) > widths[0].1 {
                 self.add(&format!("{sign} "), &std::mem::take(&mut cells[0]));
                 sign = " ";
@@ -127,15 +141,21 @@ impl Text {
         }
     }
 
-    /// Many runs need the same tables. They are not wrapped, so that they can be pasted.
-    fn wanted_entries(&mut self, runs: &[&RunView<'_>]) {
-        let mut entries: Vec<&WantedEntry> = Vec::new();
-        for entry in runs.iter().flat_map(|run| run.wanted()) {
-            if !entries.contains(&entry) {
-                entries.push(entry);
-            }
+    /// The reason takes the place of all other columns, or the next line if the names leave it little room.
+    fn skipped_row(&mut self, sign: &str, name: &str, name_width: usize, reason: &str) {
+        let text = format!("skipped: {reason}");
+        if columns(name) <= name_width && name_width <= self.width / 2 {
+            let padding = " ".repeat(name_width - columns(name));
+            self.add(&format!("{sign} {name}{padding}  "), &text);
+        } else {
+            self.add(&format!("{sign} "), name);
+            self.add("    ", &text);
         }
-        let Some(tables) = as_toml(entries) else { return };
+    }
+
+    /// The tables are not wrapped, so that they can be pasted.
+    fn wanted_entries(&mut self, defects: &[Defect<'_, '_>]) {
+        let Some(tables) = as_toml(wanted_entries(defects)) else { return };
         self.gap();
         self.add("", TO_ACCEPT);
         self.gap();
@@ -143,14 +163,18 @@ impl Text {
         self.gap();
     }
 
-    fn run(&mut self, view: &RunView<'_>, dir: &Path) {
+    fn defect(&mut self, defect: &Defect<'_, '_>, dir: &Path) {
+        let view = defect.first;
         let finding = view.finding();
         self.gap();
         self.add(&format!("{} ", view.sign()), &view.case.name);
         self.add("  ", &view.caption(&finding));
         self.add("  ", &finding.line());
         view.promise().into_iter().chain(finding.further()).for_each(|sentence| self.add("  ", sentence));
-        view.other_results(str::to_owned).iter().for_each(|other| self.add("  ", other));
+        defect.other_results(str::to_owned).iter().for_each(|other| self.add("  ", other));
+        if let Some(extent) = defect.extent() {
+            self.add("  seen in    ", &extent);
+        }
         if let Some((label, path)) = view.files() {
             self.lines.push(format!("  {label:11}{}", visible(&dir.join(path).to_string_lossy())));
         }

@@ -185,7 +185,12 @@ impl<'a> CaseView<'a> {
     }
 
     pub(super) fn is_skipped(&self) -> bool {
-        self.runs.is_empty() && self.skip_reason().is_some()
+        self.reason_in_row().is_some()
+    }
+
+    /// Returns why the case has no run at all. Its row shows that in place of results.
+    pub(super) fn reason_in_row(&self) -> Option<&str> {
+        self.skip_reason().filter(|_| self.runs.is_empty())
     }
 
     pub(super) fn sign(&self) -> &'static str {

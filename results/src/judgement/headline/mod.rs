@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use checkers::registry::anomaly_summary;
 use checkers::{Evidence, History, Value, Verdict};
 
+use crate::judgement::gravity::Gravity;
 use crate::judgement::headline::job::JobCase;
 use crate::judgement::headline::roles::roles;
 use crate::record::check_results::{CheckerResult, CheckerResults};
@@ -100,11 +101,11 @@ pub(crate) fn ranked<'a>(result: &'a CheckerResult, name: &str) -> Vec<(usize, &
     cases
 }
 
-/// Returns the strongest case of the anomaly that the checker put first.
+/// Returns the strongest case of the gravest anomaly.
 pub(crate) fn strongest(result: &CheckerResult) -> Option<(usize, &Evidence)> {
-    ranked(result, result.evidence.iter().map(anomaly).find(|name| is_violation(result, name))?)
-        .first()
-        .copied()
+    let names = result.evidence.iter().map(anomaly).filter(|name| is_violation(result, name));
+    let gravest = names.min_by_key(|name| Gravity::of(name))?;
+    ranked(result, gravest).first().copied()
 }
 
 #[cfg(test)]

@@ -35,6 +35,9 @@ pub(crate) fn roles<'a>(evidence: &'a Evidence, particulars: &Particulars) -> Ro
     let operations = quoted(evidence);
     let last = operations.iter().max_by_key(|it| end(it));
     let only = |reveals| Roles { reveals, ..Roles::default() };
+    if let Some(suspect) = particulars.suspects.first() {
+        return only(operations.iter().find(|it| it.call == *suspect).or(last));
+    }
     let known = match (evidence, anomaly(evidence)) {
         (Evidence::Linearizability(found), _) => {
             Some(only(operations.iter().find(|it| it.call == found.blocked)))
@@ -51,7 +54,10 @@ pub(crate) fn roles<'a>(evidence: &'a Evidence, particulars: &Particulars) -> Ro
         }),
         // The write may complete after the read that saw it.
         (_, "aborted-read" | "never-added" | "unexpected") => {
-            Some(only(operations.iter().rfind(|it| it.f == "read" || it.f == "dequeue").or(last)))
+            let observes = |it: &&QuotedOperation| {
+                it.f == "read" || it.f == "dequeue" || it.f == "cas" && it.fate == "ok"
+            };
+            Some(only(operations.iter().rfind(observes).or(last)))
         }
         (_, "G1a") => Some(only(operations.iter().rfind(|it| it.fate == "ok").or(last))),
         _ => None,

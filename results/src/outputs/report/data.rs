@@ -238,7 +238,7 @@ fn assemble(
         .map(|(journal, cause)| super::messages::json(journal, cause.as_ref()))
         .into();
     let addresses = Addresses::of(&log);
-    super::scene::attach(&mut data, input, &addresses, clients);
+    super::scene::attach(&mut data, input, &log, &addresses, clients);
     data["operations"] = operations();
     for path in WITH_NODES {
         if let Some(part) = data.pointer_mut(path) {

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::columns::Column;
 use super::trim::trimmed_text;
+use crate::account::wording::with_token;
 use crate::record::hash::FastMap;
 use crate::record::lanes::{Clients, Lanes};
 use crate::record::nemesis::plain;
@@ -293,7 +294,10 @@ impl<'h> Columns<'h> {
         self.values.number(value.as_bytes(), |_| match value.as_str() {
             Some(text) => format!("\"{}\"", short(text).replace('"', "\\\"")),
             None if value.is_nil() => String::new(),
-            None => short(&value.to_string()),
+            None => {
+                let write = value.get("token").and_then(|_| with_token(&value.to_value()));
+                short(&write.unwrap_or_else(|| value.to_string()))
+            }
         })
     }
 

@@ -34,6 +34,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
     let outages = overview.outages.iter().map(|outage| {
         json!({
             "from": outage.from as f64 / 1e9,
+            "unended_at": outage.ongoing.then_some(outage.to as f64 / 1e9),
             "interval": clock.interval(outage.from, outage.to),
             "length": outage.length(),
             "affected": outage.affected(),
@@ -51,6 +52,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
         "promise": promise::sentence(results),
         "settings": settings.collect::<Vec<_>>(),
         "claims": claims::lines(&overview.claims),
+        "other_kinds": overview.explanation.other_kinds(),
         "shards": claims::tested_shards(&overview.claims),
         "strips": overview.strips,
         "refused": overview.refused,

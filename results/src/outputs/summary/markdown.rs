@@ -37,6 +37,7 @@ impl FullSummary<'_> {
             let _ = writeln!(out, "The end of the {}:\n\n{log}", explanation.log_name());
         }
         item(&mut out, "Claims", claims::lines(&self.overview.claims));
+        item(&mut out, "Also found", explanation.other_kinds());
         item(&mut out, "Line", explanation.source.clone());
         item(&mut out, "Broken invariant", explanation.invariant.clone());
         item(&mut out, "When", self.when(&explanation));

@@ -96,7 +96,7 @@ impl FullSummary<'_> {
             let f = shorten(&visible(f), 20);
             let _ = write!(line, "; {f} p50 {:.1} ms, p99 {:.1} ms", latency.p50_ms, latency.p99_ms);
             if let Some(due_ms) = self.due_p99_ms_beside(latency.p99_ms) {
-                let _ = write!(line, "; p99 of all due {due_ms:.0} ms");
+                let _ = write!(line, "; p99 with the wait before sending: {due_ms:.0} ms");
             }
         }
         line

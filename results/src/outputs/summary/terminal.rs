@@ -178,11 +178,13 @@ impl FullSummary<'_> {
         screen
     }
 
-    /// Names the script of the race that is shown, and the violations of other requests.
+    /// Names the other kinds of violations. For scenarios, it names the script that is shown, and the other requests.
     fn write_other_cases(&self, screen: &mut Screen, explanation: &Explanation) {
         let cases = scenario_cases(self.results);
         let index = explanation.evidence.as_ref().map_or(0, |evidence| evidence.index);
-        let Some(shown) = cases.get(index) else { return };
+        let Some(shown) = cases.get(index) else {
+            return screen.row("also", explanation.other_kinds(), 12);
+        };
         let script =
             self.report.map(|report| std::path::Path::new(report).with_file_name(script_name(shown)));
         let script =

@@ -9,8 +9,8 @@ use targets::target::Launch;
 use tokio::time::Instant;
 
 use super::{Cluster, EXIT_INTERVAL, FailedStart, NodeHandle, POLL_INTERVAL};
-use crate::nodes::log_relay;
 use crate::nodes::node::{Answer, LaunchTask, NodeError, ProcessState, Survey, Task, exit_of};
+use crate::nodes::{log_relay, user};
 
 /// One attempt to start a node.
 struct Start<'a> {
@@ -60,6 +60,12 @@ impl Cluster {
 }
 
 impl NodeHandle {
+    /// Fails if the log shows that the machine is the cause of a failed `init`, and not the command.
+    async fn require_account(&self) -> Result<(), NodeError> {
+        let Ok(Answer::Done(log)) = self.node.perform(Task::LogTail).await else { return Ok(()) };
+        log.as_str().and_then(user::missing_account).map_or(Ok(()), |remedy| Err(self.error(remedy)))
+    }
+
     pub(super) async fn survey(&self) -> Result<Survey, NodeError> {
         match self.node.perform(Task::Survey).await? {
             Answer::Done(survey) => {
@@ -86,6 +92,9 @@ impl Start<'_> {
             if let Some(ProcessState { name, seen, .. }) = ended {
                 if seen.ended_by_us {
                     return Ok(false);
+                }
+                if name == Launch::INIT {
+                    self.handle.require_account().await?;
                 }
                 let status = exit_of(name, seen.end.as_deref().unwrap_or_default());
                 return Err(self.handle.died_at_start(&status).await);

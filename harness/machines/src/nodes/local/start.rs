@@ -83,6 +83,7 @@ impl LocalNode {
         // Otherwise the segfault of a worker can leave no trace in the log.
         spec.env.insert(0, ("PYTHONFAULTHANDLER".to_owned(), "1".to_owned()));
         if matches!(user, User::Switched | User::Lowered) {
+            user::require_capabilities()?;
             // The process may open the log by name.
             std::fs::File::options().create(true).append(true).open(&log)?;
             user::hand_over(dir)?;

@@ -47,6 +47,27 @@ pub(super) fn name(point: &CallPoint) -> String {
     CallPoint { occurrence: 1, ..point.clone() }.to_string()
 }
 
+/// Says in plain words which moment a point is.
+fn meaning(point: &CallPoint) -> String {
+    let caller = if point.caller == CLIENTS { "a client" } else { point.caller.as_str() };
+    let callee = if point.callee.is_empty() { "the server" } else { point.callee.as_str() };
+    // The calls of an unknown protocol are numbered.
+    let call = match point.name.strip_prefix("exchange ") {
+        Some(number) => format!("request {number} of a connection"),
+        None => point.name.clone(),
+    };
+    let moment = match point.stage {
+        Stage::Before => format!("{caller} has sent {call}, and {callee} has not received it"),
+        Stage::After => format!("{callee} has answered {call}, and {caller} has not received the answer"),
+        Stage::During => format!("{caller} has received only a part of the answer to {call}"),
+    };
+    match point.prelude {
+        Prelude::None => moment,
+        Prelude::Reconnect => format!("after a forced reconnection, {moment}"),
+        Prelude::Restart => format!("after a restart of {caller}, {moment}"),
+    }
+}
+
 pub(super) struct Seen {
     pub(super) point: CallPoint,
     /// The highest rate in a run, or 0 if only a prelude brings the call about.
@@ -186,6 +207,7 @@ fn note_calls(known: &mut BTreeMap<String, Seen>, total: &Total, seconds: f64, h
                 continue;
             }
             hunt.call_points.entry(name.clone()).or_default().calls += total.calls;
+            hunt.call_point_meanings.insert(name.clone(), meaning(&point));
             let seen = known.entry(name).or_insert(Seen {
                 point,
                 per_second: 0.0,
@@ -196,5 +218,21 @@ fn note_calls(known: &mut BTreeMap<String, Seen>, total: &Total, seconds: f64, h
                 seen.per_second = seen.per_second.max(repeats as f64 / seconds);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hunt_explains_a_point_that_it_has_not_tried() {
+        let point = "before:call(clients->: exchange 10)".parse().unwrap();
+        let total = Total { point, calls: 1, connections: 1, follows_restart: false };
+        let mut hunt = Hunt::default();
+        note_calls(&mut BTreeMap::new(), &total, 1.0, &mut hunt);
+        let expected = "after:call(clients->: exchange 10)@reconnect (after a forced reconnection, the server has \
+            answered request 10 of a connection, and a client has not received the answer)";
+        assert!(hunt.gaps().iter().any(|(_, names)| names[0] == expected), "{:?}", hunt.gaps());
     }
 }

@@ -102,6 +102,10 @@ impl FaultDefinitions {
                         )));
                     }
                     Some(_) => {}
+                    // The SQL targets have this drill only with that option.
+                    None if name == "schema" => {
+                        return unavailable("it needs an SQL target with --opt sql=varied");
+                    }
                     None if known.is_empty() => {
                         return unavailable(
                             "this system has no drills; see `stormglass list faults` for what each one needs",

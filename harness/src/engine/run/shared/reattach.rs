@@ -43,7 +43,7 @@ fn attempt<T>(
     work: &impl AsyncFn() -> Result<T, String>,
 ) -> Result<T, AnyError> {
     let prepared = Options { needs: Needs::default(), ..options.clone() }.prepare()?;
-    let logs = tempfile::tempdir()?;
+    let logs = machines::temporary::directory()?;
     let nodes = Vec::from_iter(plan.nodes.iter().map(|node| (node.clone(), logs.path().join(node))));
     nodes.iter().try_for_each(|(_, dir)| std::fs::create_dir(dir))?;
     let on_crash: OnCrash = Arc::new(|_, _, _| {});

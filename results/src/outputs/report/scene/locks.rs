@@ -6,6 +6,7 @@ use checkers::{EventRef, EventType, OpStatus, Process, ValueRef};
 use serde_json::{Value as Json, json};
 
 use super::source::Object;
+use crate::account::holder_stall::HolderStall;
 use crate::account::wording::{field, word};
 
 /// A hold is followed for at most this many events.
@@ -25,8 +26,8 @@ struct Hold {
     end: &'static str,
 }
 
-/// Adds the holds to the scene. Returns further operations to draw: a release by another client during the
-/// first hold.
+/// Adds the holds and the stall of a holder to the scene. Returns further operations to draw: a release by another
+/// client during the first hold.
 pub(super) fn add(
     scene: &mut Json,
     object: &Object<'_>,
@@ -50,6 +51,7 @@ pub(super) fn add(
         holds.extend(grant.and_then(|call| hold(object, call, reentrant)));
     }
     let mut added = Vec::new();
+    let mut stall = HolderStall::leading_to(source.history, last.call);
     let granted = last.ret.unwrap_or(last.call);
     let current: Vec<&Hold> = holds.iter().filter(|it| (it.from..it.until).contains(&granted)).collect();
     if current.len() > 1
@@ -72,6 +74,7 @@ pub(super) fn add(
         let mut foreign = during.filter(|it| it.process() != first.process && it.status() == OpStatus::Ok);
         if let Some(release) = foreign.find(|it| it.invocation.f == "release") {
             added.push(source.drawn(&object.quote(release.call), "foreign"));
+            stall = HolderStall::leading_to(source.history, release.call).or(stall);
             let own = latest_acquire(object, release.process(), release.call);
             let own = own.filter(|call| holds.iter().all(|it| it.call != *call));
             holds.extend(own.and_then(|call| hold(object, call, reentrant)));
@@ -88,6 +91,9 @@ pub(super) fn add(
         })
     };
     scene["holds"] = holds.iter().map(shown).collect();
+    if let Some(HolderStall { process, from, to, .. }) = stall {
+        scene["stall"] = json!({"process": process, "from": source.at(from), "to": source.at(to)});
+    }
     added
 }
 

@@ -21,13 +21,14 @@ use self::source::{Object, Source};
 use super::ReportInput;
 use crate::account::contrast::Contrast;
 use crate::judgement::headline::roles::roles;
+use crate::judgement::rules::fault_effect;
 use crate::record::addresses::Addresses;
 use crate::record::check_results::CheckerResult;
 use crate::record::evidence::picture;
 use crate::record::evidence::{PROGRAM, anomaly, quoted};
+use crate::record::exit_code;
 use crate::record::lanes::Clients;
-use crate::record::nemesis::events::Payload;
-use crate::record::parts::StuckPartEvent;
+use crate::record::nemesis::NemesisLog;
 use crate::text::words;
 
 const MAX_OPERATIONS: usize = 120;
@@ -36,7 +37,13 @@ const MIN_OPERATIONS: usize = 4;
 
 /// Adds a `scene` and a `comparison` to each piece of evidence in the page data, and the parts
 /// `losses` and `service_scene`.
-pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addresses, clients: Clients) {
+pub(super) fn attach(
+    data: &mut Json,
+    input: &ReportInput<'_>,
+    log: &NemesisLog,
+    addresses: &Addresses,
+    clients: Clients,
+) {
     let ReportInput { results, history, .. } = input;
     let mut source = Source::new(history, addresses, &results.evidence().collect::<Vec<_>>());
     let plan = results.plan();
@@ -64,10 +71,11 @@ pub(super) fn attach(data: &mut Json, input: &ReportInput<'_>, addresses: &Addre
             checkers::Verdict::Unknown => ["service", "servers", "stats"].contains(&name.as_str()),
             checkers::Verdict::Valid => false,
         });
-    // The clients' successes say nothing about a part that is stuck while the rest works.
-    let has_stuck_part = history.nemesis().any(|(_, event)| event.f == StuckPartEvent::NAME);
+    let lacks_class = results.coverage.faults.iter().any(|fault| fault.requested && fault.installed == 0);
+    let lacks_fault =
+        results.exit_code == exit_code::UNKNOWN && (lacks_class || fault_effect::check(log, &plan).is_some());
     data["service_scene"] =
-        (lacks_service && !has_stuck_part).then(|| service::scene(&source)).flatten().into();
+        (lacks_service || lacks_fault).then(|| service::scene(&source, log)).flatten().into();
 }
 
 struct Scenes<'s> {
@@ -126,7 +134,7 @@ impl Scenes<'_> {
         if Facts::by_name(checker).subject == Subject::State {
             let is_register = model.is_none_or(|it| it.ends_with("register") && !it.contains("multi"));
             let values = match model {
-                _ if is_register => register::values(&object, first, last),
+                _ if is_register => register::values(&object, first, last, !particulars.suspects.is_empty()),
                 Some(model) => states::states(&object, model, first, last, &mut self.steps),
                 None => None,
             };

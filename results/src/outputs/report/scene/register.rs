@@ -12,6 +12,7 @@ use serde_json::Value as Json;
 
 use super::source::{Object, brief};
 use super::states::{MAX_NAMED, Steps};
+use crate::judgement::headline::roles::found;
 
 /// Writes with an unknown outcome stay candidates. With more than this, the bound says nothing.
 const MAX_CANDIDATES: usize = 200;
@@ -26,7 +27,15 @@ struct Candidate<'h> {
 }
 
 /// Returns the candidates from position `first` until just before the answer of `last`.
-pub(super) fn values(object: &Object<'_>, first: usize, last: &QuotedOperation) -> Option<Json> {
+///
+/// An answer that `is_inferred` to be wrong may lie within the bound. The bound would then contradict the sentence,
+/// and is left out.
+pub(super) fn values(
+    object: &Object<'_>,
+    first: usize,
+    last: &QuotedOperation,
+    is_inferred: bool,
+) -> Option<Json> {
     let events = object.events_until(last);
     let mut steps = Steps::new(object.source, &events, first);
     let mut candidates = vec![Candidate { call: None, value: None, confirmed: Some(0) }];
@@ -78,6 +87,10 @@ pub(super) fn values(object: &Object<'_>, first: usize, last: &QuotedOperation) 
             return None;
         }
         steps.record(position, &|| names(&candidates));
+    }
+    let is_answer = |it: &Candidate<'_>| it.value.zip(found(last)).is_none_or(|(held, found)| held == *found);
+    if is_inferred && candidates.iter().any(is_answer) {
+        return None;
     }
     steps.finish(last)
 }

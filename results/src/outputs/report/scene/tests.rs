@@ -51,9 +51,10 @@ fn the_possible_values_always_include_the_true_one() {
         let addresses = Addresses::default();
         let source = Source::new(&history, &addresses, &[("", &evidence)]);
         let (object, last) = (source.object("", &evidence), &quoted(&evidence)[0]);
-        for values in
-            [register::values(&object, 0, last), states::states(&object, "register", 0, last, &mut 100_000)]
-        {
+        for values in [
+            register::values(&object, 0, last, false),
+            states::states(&object, "register", 0, last, &mut 100_000),
+        ] {
             let steps: Vec<(usize, Vec<String>, usize)> =
                 serde_json::from_value(values.unwrap()["steps"].take()).unwrap();
             for (time, value) in truth.iter().enumerate().take(last.ret.unwrap()) {
