@@ -66,7 +66,8 @@ fn group<'a>(record: &Record<'a>, checker: &str, result: &'a CheckerResult, name
         evidence.retain(|(_, proof)| !named.contains(&key(proof)));
         (tally, count, at_least) = (&Json::Null, 1, true);
     }
-    let blaming = evidence.iter().filter(|(index, _)| !result.particulars_at(*index).suspects.is_empty());
+    let particulars = result.particulars();
+    let blaming = evidence.iter().filter(|(index, _)| !particulars[*index].suspects.is_empty());
     let blamed_keys = Vec::from_iter(blaming.map(|(_, it)| key(it)));
     // The search names the operation at which it ended, and that need not be the wrong one.
     evidence.retain(|(_, it)| !matches!(it, Evidence::Linearizability(_)) || !blamed_keys.contains(&key(it)));
