@@ -101,8 +101,11 @@ pub(crate) fn not_claimed(claims: &[Claim]) -> Option<String> {
 
 /// Returns one line of statements for each status, the worst first.
 pub(crate) fn lines(claims: &[Claim]) -> Vec<String> {
+    // Beside a broken claim, "too little was tested" would read as a doubt about it.
+    let has_broken = claims.iter().any(|it| it.status == Status::Broken);
+    let is_listed = |it: &&Claim| !(has_broken && it.topic == Topic::TestedEnough);
     let line = |(status, mark)| {
-        let listed = claims.iter().filter(|it| it.status == status);
+        let listed = claims.iter().filter(is_listed).filter(|it| it.status == status);
         let statements = Vec::from_iter(listed.filter_map(|it| match status {
             Status::Broken => Some(it.topic.broken()),
             Status::NotShown => Some(it.topic.unknown()),
@@ -117,6 +120,11 @@ pub(crate) fn lines(claims: &[Claim]) -> Vec<String> {
     let marks =
         [(Status::Broken, '✕'), (Status::NotShown, '?'), (Status::Shown, '✓'), (Status::NotClaimed, '–')];
     marks.into_iter().filter_map(line).collect()
+}
+
+/// Returns whether recovery is unknown, as it is even with served clients if the system never settled.
+pub(crate) fn doubts_recovery(claims: &[Claim]) -> bool {
+    claims.iter().any(|it| it.topic == Topic::Recovered && it.status == Status::NotShown)
 }
 
 pub(crate) fn tested_shards(claims: &[Claim]) -> Option<String> {

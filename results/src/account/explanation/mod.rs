@@ -76,6 +76,11 @@ impl Explanation {
         Some(Vec::from_iter(others).join("; ")).filter(|text| !text.is_empty())
     }
 
+    /// Returns when data was acknowledged that is lost. `time` is only that of the read which has proven the loss.
+    pub(crate) fn lost_after(&self) -> Option<u64> {
+        self.since.filter(|_| matches!(self.anomaly.as_deref(), Some("lost" | "lost-write")))
+    }
+
     /// Returns the title and the sentence on one line.
     pub fn line(&self) -> String {
         format!("{}. {}", self.title, self.sentence)

@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 
 use crate::account::overview::Overview;
 use crate::evidence::thresholds::NOTICEABLE;
+use crate::judgement::claims;
 use crate::record::exit_code;
 use crate::record::limits::Limit;
 use crate::record::measurements::{LimitStatus, Measurement};
@@ -123,7 +124,7 @@ impl FullSummary<'_> {
     fn recovery_line(&self) -> Option<String> {
         let recovery = &self.results.recovery;
         let had_faults = self.results.coverage.faults.iter().any(|it| it.installed + it.indeterminate > 0);
-        if !had_faults && recovery.recovered? {
+        if !had_faults && recovery.recovered? || claims::doubts_recovery(&self.overview.claims) {
             return None;
         }
         let time = recovery.seconds.map(|seconds| format!("{seconds:.1} s")).unwrap_or_default();
