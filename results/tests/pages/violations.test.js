@@ -73,7 +73,9 @@ test("words in a value are not rewritten", async t => {
 test("the attempts of a linearizability search are folded", async t => {
   const pending = [2, 3, 4, 5, 6].flatMap(process => op(3000, process, "write", process - 1)).map((event, n) => n % 2 ? {...event, time: 5e9} : event);
   // Values repeat and all later writes are open, so the violation has no simpler name.
-  const reads = [op(3200, 0, "read", 1), op(3500, 0, "read", 2), op(4000, 1, "read", 1)];
+  // Four reads agree against the last one, so the search has ended at the answer that is blamed.
+  const agreeing = [3500, 3600, 3700, 3800].map(time => op(time, 0, "read", 2));
+  const reads = [op(3200, 0, "read", 1), ...agreeing, op(4000, 1, "read", 1)];
   const events = [op(1000, 0, "write", 3), pending, ...reads];
   const examples = await openFirstRow(await open(t, reportOf(events.flat(), ["--model", "register"])));
   assert.match(await examples.locator("ol.argument").innerText(), /longest valid order.*Client 1's read 1 \(4\.000 s\) cannot be explained.*\d+ attempts$/s);
