@@ -284,7 +284,7 @@ fn in_child(
         |how| if is_local && how == Stopping::AtOnce { Signal::SIGKILL } else { signals::for_runs() };
     let attendant = RefCell::new(attendant);
     let stop = || attendant.borrow_mut().attend(root.path(), sampler.is_over()).map(signal);
-    let printed = printed_json_until(&mut command, root.path(), limit, &stop);
+    let printed = printed_json_until(&mut command, limit, &stop);
     let path = root.path().join(results::store::file::LATEST).read_link().map(|run| root.path().join(run));
     let printed = match printed {
         Ok(printed) => printed,

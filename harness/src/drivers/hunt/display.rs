@@ -41,9 +41,9 @@ impl Display {
 
     /// Shows a line until the next replaces it.
     pub(super) fn status(&self, line: &str) {
-        self.bar.iter().for_each(|bar| {
-            bar.set_message(output::runner_commands::escape(&visible(line.trim())).into_owned())
-        });
+        if let Some(bar) = &self.bar {
+            bar.set_message(output::runner_commands::escape(&visible(line.trim())).into_owned());
+        }
     }
 
     pub(super) fn update(&mut self, hunt: &Hunt, left: Duration) {

@@ -37,7 +37,7 @@ pub(super) fn run(
     command.arg0(program).arg("run").args(words);
     command.args(["--seed", &seed.to_string(), "--json", "--quiet", "--out"]).arg(root);
     command.env(SUITE_VARIABLE, serde_json::json!(from_suite).to_string());
-    let printed = printed_json(&mut command, root, limit).map_err(|error| error.to_string());
+    let printed = printed_json(&mut command, limit).map_err(|error| error.to_string());
     let dir = root.join(LATEST).read_link().ok().map(|run| root.join(run)).filter(|dir| dir.is_dir());
     // On existing servers, a run with the expected result can still endanger or leave data.
     if let (Ok(printed), Some(dir)) = (&printed, &dir)

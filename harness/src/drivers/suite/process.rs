@@ -2,7 +2,6 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
-use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
@@ -19,21 +18,19 @@ pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs a command and parses its output. The error quotes the last line of its error output.
-/// `out` is where the command stores its results.
-pub(crate) fn printed_json(command: &mut Command, out: &Path, limit: Duration) -> io::Result<Json> {
-    printed_json_until(command, out, limit, &|| signals::stopped().map(|_| signals::for_runs()))
+pub(crate) fn printed_json(command: &mut Command, limit: Duration) -> io::Result<Json> {
+    printed_json_until(command, limit, &|| signals::stopped().map(|_| signals::for_runs()))
 }
 
 /// Like [`printed_json`]. The command receives the first signal that `stop` returns, and any later SIGKILL.
 /// The error of a run that was refused has the kind `InvalidInput`.
 pub(crate) fn printed_json_until(
     command: &mut Command,
-    out: &Path,
     limit: Duration,
     stop: &dyn Fn() -> Option<Signal>,
 ) -> io::Result<Json> {
-    let stdout = temporary(out, |dir| tempfile::tempfile_in(dir))?;
-    let stderr = temporary(out, |dir| tempfile::tempfile_in(dir))?;
+    let stdout = machines::temporary::file()?;
+    let stderr = machines::temporary::file()?;
     command.stdin(Stdio::null()).stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
     // The suite writes one summary for all runs.
     command.env_remove(crate::drivers::suite::job_summary::STEP_SUMMARY);
@@ -44,21 +41,6 @@ pub(crate) fn printed_json_until(
         let is_refused = status.code() == Some(results::compose::exit_code::BAD_INPUT.into());
         let kind = if is_refused { io::ErrorKind::InvalidInput } else { io::ErrorKind::Other };
         Err(io::Error::new(kind, format!("{status}: {last}")))
-    })
-}
-
-/// Creates a temporary file or directory. A hardened container has no directory for those, so `out`, or the nearest
-/// directory above it, is the second choice. It is not the first, because a run can fill its disk.
-pub(super) fn temporary<T>(out: &Path, create: fn(&Path) -> io::Result<T>) -> io::Result<T> {
-    let usual = std::env::temp_dir();
-    create(&usual).or_else(|_| {
-        let own = out.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
-        create(own).map_err(|error| {
-            let places = format!("{} or in {}", usual.display(), own.display());
-            io::Error::other(format!(
-                "cannot create a temporary file in {places} ({error}); set TMPDIR to a writable directory"
-            ))
-        })
     })
 }
 

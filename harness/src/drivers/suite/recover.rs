@@ -11,7 +11,7 @@ use results::run_results::RunResults;
 use results::store::{file, read_file, write_atomic};
 
 use super::case::Case;
-use super::process::{THIS_PROGRAM, printed_json, temporary};
+use super::process::{THIS_PROGRAM, printed_json};
 use super::run_files::RUNS;
 use super::signals;
 use crate::engine::workload_file::{Custom, is_withheld};
@@ -100,8 +100,8 @@ fn check(run: &Path, workload: Option<String>) -> io::Result<RunResults> {
     command.args(["check", "--json"]).arg(&run).args(workload.map(|source| format!("--workload={source}")));
     // Only a violation is stored in the run. Any other verdict on part of a history would pass for the
     // result of the whole run, which another attempt may even be executing still.
-    let scratch = temporary(&run, |dir| tempfile::tempdir_in(dir))?;
-    let printed = printed_json(command.arg("--out").arg(scratch.path()), &run, CHECK_TIMEOUT)?;
+    let scratch = machines::temporary::directory()?;
+    let printed = printed_json(command.arg("--out").arg(scratch.path()), CHECK_TIMEOUT)?;
     let results: RunResults = serde_json::from_value(printed)?;
     if results.verdict == Verdict::Invalid {
         for name in [file::RESULTS, file::REPORT, file::SUMMARY, file::COUNTEREXAMPLE] {
