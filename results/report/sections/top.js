@@ -51,10 +51,8 @@ function moment(data) {
   const {time, key, element, node, call} = data.explanation;
   if (!data.ops.count || (time ?? call) === null) return null;
   const named = Object.entries({key, element, node}).map(([name, value]) => value !== null && [` · ${name} `, el("b", {}, shortened(value, 40))]);
-  /** @type {number | null} */
-  const since = data.overview.lost_after ?? null;
-  const loss = since !== null && ` · lost at some time after ${momentText(data, since / 1e9)}`;
-  return [time === null ? "event " + call : momentText(data, time / 1e9), named, loss];
+  const onset = data.overview.onset && " · " + data.overview.onset;
+  return [time === null ? "event " + call : momentText(data, time / 1e9), named, onset];
 }
 
 /** The options of the target and the workload, which often decide what the system promises. @param {Run} data */

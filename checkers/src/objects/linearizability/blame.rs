@@ -152,8 +152,9 @@ impl<'a> Case<'a> {
         if let Some((uncertain, observer)) = self.proven_effect(&calls) {
             calls.extend([call(uncertain), call(observer)]);
             let change = QuotedOperation::at(self.history, call(uncertain), self.key.is_some());
+            let condition = if suspects.contains(&call(observer)) { ", if it is right," } else { "" };
             sentence += &format!(
-                "; process {}'s {} {} has an unknown outcome, but {} proves that it took effect",
+                "; process {}'s {} {} has an unknown outcome, but {}{condition} proves that it took effect",
                 change.process,
                 change.f,
                 change.input,

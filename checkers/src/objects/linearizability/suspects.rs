@@ -71,7 +71,11 @@ impl<'a, 'h> Inquiry<'a, 'h> {
         let reads = self.of_reads(&ops, ends)?;
         let changes = self.of_changes(&ops, ends)?;
         let without_reads: Vec<RegisterOp> = ops.iter().copied().filter(|op| !is_read(op)).collect();
-        let blames_reads = !reads.is_empty() && self.holds(&without_reads, horizon)?;
+        // If the changes contradict each other only later, and none of them explains more, that is a second defect.
+        let reach_of = |all: &[Correction]| all.iter().map(|it| it.reach).max();
+        let explains_as_much = reach_of(&reads) >= reach_of(&changes);
+        let judged_until = if explains_as_much { end } else { horizon };
+        let blames_reads = !reads.is_empty() && self.holds(&without_reads, judged_until)?;
         let wrong = likeliest(if blames_reads || changes.is_empty() { &reads } else { &changes });
         let best = wrong.first()?;
         // One wrong change is as plausible as several wrong reads, or as a read that leaves more to explain.
@@ -83,8 +87,9 @@ impl<'a, 'h> Inquiry<'a, 'h> {
         witnesses.retain(|op| op.span.ret <= end && !wrong.contains(op));
         cold::sort_by_key(&mut witnesses, |op| end - op.span.ret);
         let mut is_stale = blames_reads;
+        let changes_until_then = until(&without_reads, judged_until);
         for read in &wrong {
-            is_stale = is_stale && self.was_right_earlier(&without_reads, *read)?;
+            is_stale = is_stale && self.was_right_earlier(&changes_until_then, *read)?;
         }
         Some(Suspects { wrong, rivals, witnesses, is_stale })
     }

@@ -71,13 +71,29 @@ fn a_stale_read_is_not_blamed_on_a_later_cas() {
 }
 
 #[test]
+fn a_later_defect_of_the_changes_does_not_shift_the_blame_for_a_stale_read() {
+    // Two cas operations replace the one write of 104.
+    let impossible_cas = r#"{"process":5,"type":"invoke","f":"write","value":104}
+{"process":6,"type":"invoke","f":"cas","value":[104,105]}
+{"process":7,"type":"invoke","f":"cas","value":[105,106]}
+{"process":7,"type":"ok","f":"cas","value":[105,106]}
+{"process":5,"type":"ok","f":"write","value":104}
+{"process":8,"type":"invoke","f":"cas","value":[104,109]}
+{"process":8,"type":"ok","f":"cas","value":[104,109]}
+"#;
+    let results = checked(&format!("{STALE_AFTER_CAS}{impossible_cas}"));
+    let sentence = results["explanation"]["sentence"].as_str().unwrap();
+    assert!(sentence.starts_with("Client 2's read 6 "), "{sentence}");
+}
+
+#[test]
 fn the_answer_that_proves_an_uncertain_cas_is_named_and_no_leader_is() {
     let it = &checked(CAS_OF_MISSING_KEY)["explanation"];
     assert_eq!(
         it["sentence"],
         "Client 2's cas [4,9] (events 7-8) or client 6's cas [5,6] (events 4-5) is wrong, and the history does \
-         not show which; client 7's cas [4,5] has an unknown outcome, but client 6's cas [5,6] (events 4-5) \
-         proves that it took effect."
+         not show which; client 7's cas [4,5] has an unknown outcome, but client 6's cas [5,6] (events 4-5), \
+         if it is right, proves that it took effect."
     );
     assert_eq!(
         it["next_step"],

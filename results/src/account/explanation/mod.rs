@@ -33,6 +33,7 @@ use crate::judgement::headline::strongest;
 pub use crate::outputs::brief::BriefFormat;
 use crate::record::nemesis::NemesisLog;
 use crate::record::run_results::RunResults;
+use crate::text::words::moment;
 use record::Record;
 pub use titles::anomaly_title;
 pub use types::{
@@ -76,9 +77,13 @@ impl Explanation {
         Some(Vec::from_iter(others).join("; ")).filter(|text| !text.is_empty())
     }
 
-    /// Returns when data was acknowledged that is lost. `time` is only that of the read which has proven the loss.
-    pub(crate) fn lost_after(&self) -> Option<u64> {
-        self.since.filter(|_| matches!(self.anomaly.as_deref(), Some("lost" | "lost-write")))
+    /// Says when the harm began, if that was before `time`, which is the moment of the clearest case.
+    pub(crate) fn onset(&self) -> Option<String> {
+        if matches!(self.anomaly.as_deref(), Some("lost" | "lost-write")) {
+            return self.since.map(|since| format!("lost at some time after {}", moment(since)));
+        }
+        let first = moment(self.groups.first()?.first.filter(|first| Some(*first) < self.time)?);
+        (first != moment(self.time?)).then(|| format!("already seen at {first}"))
     }
 
     /// Returns the title and the sentence on one line.

@@ -415,6 +415,8 @@ impl Hunt {
                 "{} of requests had no trial, such as {example}; raise --budget.",
                 counted(untried as u64, "pair")
             )
+        } else if tested < self.min_tested() && self.cut_off == 0 {
+            format!("Only {} tested the system; allow more with --budget or --runs.", counted(tested, "run"))
         } else if tested < self.min_tested() {
             format!(
                 "{} tested the system, and {} did not end in time; raise --budget.",

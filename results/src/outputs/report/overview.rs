@@ -52,7 +52,7 @@ pub(super) fn json(results: &RunResults, overview: &Overview, nodes: &Nodes<'_>)
         "promise": promise::sentence(results),
         "settings": settings.collect::<Vec<_>>(),
         "claims": claims::lines(&overview.claims),
-        "lost_after": overview.explanation.lost_after(),
+        "onset": overview.explanation.onset(),
         "other_kinds": overview.explanation.other_kinds(),
         "shards": claims::tested_shards(&overview.claims),
         "strips": overview.strips,

@@ -62,9 +62,7 @@ impl FullSummary<'_> {
         let mut parts = vec![format!("{} into the run", moment(time))];
         parts.extend(clock.0.map(|_| clock.time_of_day(time)));
         parts.extend(node.map(|node| format!("seen on {node}")));
-        parts.extend(
-            explanation.lost_after().map(|since| format!("but lost at some time after {}", moment(since))),
-        );
+        parts.extend(explanation.onset().map(|onset| format!("but {onset}")));
         Some(parts.join(", "))
     }
 
