@@ -55,8 +55,12 @@ fn with_paths_from_here(hunt: &Hunt, dir: &Path) -> Hunt {
 }
 
 /// Names the first of the findings that are listed under another, and counts the rest.
-fn symptoms(related: &[&Finding]) -> String {
-    let names = Vec::from_iter(related.iter().take(MAX_SYMPTOMS).map(|other| other.fingerprint.as_str()));
+fn symptoms(lead: &Finding, related: &[&Finding]) -> String {
+    // Beside an anomaly, a crash or an error in a log says more than another anomaly.
+    let of_other_kinds = related.iter().filter(|other| other.kind() != lead.kind());
+    let of_its_kind = related.iter().filter(|other| other.kind() == lead.kind());
+    let first = of_other_kinds.chain(of_its_kind).take(MAX_SYMPTOMS);
+    let names = Vec::from_iter(first.map(|other| other.fingerprint.as_str()));
     let more = match related.len() - names.len() {
         0 => String::new(),
         count => format!("; and {count} more"),
@@ -83,7 +87,7 @@ fn summary(hunt: &Hunt, dir: &Path) -> String {
         lines.extend(finding.caveat().map(|caveat| text("  ", 2, caveat)));
         lines.push(row("seen in", &hunt.frequency(finding)));
         if !related.is_empty() {
-            lines.push(row("also", &symptoms(&related)));
+            lines.push(row("also", &symptoms(finding, &related)));
         }
         lines.extend(finding.shrinking().map(|shrunk| row("shrunk", shrunk)));
         lines.push(output::wrapped_command("  run again  ", 15, &visible(&finding.rerun)));
