@@ -60,7 +60,8 @@ fn assert_reported(mistakes: &[(&str, &str, &str)]) {
         let ended = test(&dir, "-w echo --node-count 1 --rate 100 --time-limit 50", &["bad.py", mode]);
         let printed = unwrapped(&ended.with_code(2).stdout);
         assert!(printed.contains(&format!("No verdict: {title}")) && printed.contains(detail), "{printed}");
-        assert_eq!(printed.contains("crashed"), *mode == "crash", "{printed}");
+        let reports_crash = printed.to_lowercase().replace("nothing crashed", "").contains("crashed");
+        assert_eq!(reports_crash, *mode == "crash", "{printed}");
     }
 }
 

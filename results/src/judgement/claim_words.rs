@@ -11,6 +11,8 @@ pub(super) enum Topic {
     Rule(&'static str),
     Recovered,
     NoCrash,
+    /// The claim `no crash`, broken by a program that the run has ended for a mistake in its protocol.
+    Protocol,
     TestedEnough,
     EveryShard,
     OtherSlots,
@@ -44,7 +46,7 @@ impl Topic {
         let name = match self {
             Topic::Consistent | Topic::Rule(_) => "consistent",
             Topic::Recovered => "recovered",
-            Topic::NoCrash => "no crash",
+            Topic::NoCrash | Topic::Protocol => "no crash",
             Topic::TestedEnough => "tested enough",
             Topic::EveryShard => "every shard reached",
             Topic::OtherSlots => "keys on other slots",
@@ -84,6 +86,7 @@ impl Topic {
             Topic::Rule(statement) => statement,
             Topic::Recovered => "the system did not recover",
             Topic::NoCrash => "a process crashed",
+            Topic::Protocol => "a program broke its protocol",
             Topic::OtherSlots => "keys on other slots were lost",
             _ => return format!("the promise of {} was broken", self.name()),
         };

@@ -14,6 +14,7 @@ use crate::evidence::claims::unseen::{self, Unseen};
 use crate::record::addresses::Addresses;
 use crate::record::check_results::{CheckerResult, HARNESS, SERVICE};
 use crate::record::coverage::{CoverageVerdict, FaultCoverage};
+use crate::record::crash_cause::CrashCause;
 use crate::record::limits::Limit;
 use crate::record::measurements::{LIMITS, LimitStatus, Measurement};
 use crate::record::nemesis::NemesisLog;
@@ -84,8 +85,8 @@ pub(crate) fn all(
         claims.extend(unseen::all(history, log, plan).iter().take(MAX_UNSEEN).map(of_unseen));
     }
     // A run does not see why the servers of others stop.
-    claims
-        .extend(Some(no_crash(results)).filter(|it| it.status != Status::Shown || plan.endpoints.is_empty()));
+    let no_crash = no_crash(results, history, log);
+    claims.extend(Some(no_crash).filter(|it| it.status != Status::Shown || plan.endpoints.is_empty()));
     claims.extend(Measurement::all(results).iter().map(|it| of_limit(it, plan)));
     claims.extend(results.coverage.faults.iter().filter(|fault| fault.requested).map(of_fault));
     claims.push(tested(results));
@@ -268,15 +269,14 @@ fn of_unseen(part: &Unseen) -> Claim {
     Claim::new(Topic::Untested(name), Status::NotClaimed, part.why)
 }
 
-fn no_crash(results: &RunResults) -> Claim {
+fn no_crash(results: &RunResults, history: &History, log: &NemesisLog) -> Claim {
     match results.checker(crashes::NAME).filter(|result| result.verdict != Verdict::Valid) {
         Some(result) => {
             let failure = Failure::attached(result).into_iter().next();
-            Claim::new(
-                Topic::NoCrash,
-                Status::Broken,
-                failure.as_ref().map_or(&result.reason, |it| &it.sentence),
-            )
+            let first = log.crashes.iter().find(|crash| crash.excuse.is_none());
+            let is_mistake = first.is_some_and(|it| matches!(it.cause(history), CrashCause::Mistake(_)));
+            let topic = if is_mistake { Topic::Protocol } else { Topic::NoCrash };
+            Claim::new(topic, Status::Broken, failure.as_ref().map_or(&result.reason, |it| &it.sentence))
         }
         None => Claim::new(Topic::NoCrash, Status::Shown, "no process exited without an excuse"),
     }
