@@ -60,7 +60,7 @@ const RETRIES: &str = "--retries --retry --reruns";
 const FAIL_FAST: &str = "--fail-fast --failfast --exitfirst --maxfail --max-fail --bail -x";
 const VERBOSE: &str = "--verbose -v --debug --log-level --nocapture --no-capture --capture";
 
-/// Their flags that no single flag of ours replaces: the flags, the commands, and the advice.
+/// Their flags that no single flag of Stormglass replaces: the flags, the commands, and the advice.
 const ADVICE: &[(&str, &str, &str)] = &[
     (TIMEOUT, "run", "use --time-limit for the length of the load, or --op-timeout for one operation"),
     (
@@ -174,8 +174,8 @@ fn tip(given: &str, command: &Command, program: &Command) -> Option<String> {
     if let Some((.., advice)) = advice {
         return Some((*advice).to_owned());
     }
-    if let Some(ours) = replacement(given, command) {
-        return Some(format!("use {ours}"));
+    if let Some(suggested) = replacement(given, command) {
+        return Some(format!("use {suggested}"));
     }
     if lists(VERBOSE, given) {
         // Clap would suggest --version.
@@ -185,10 +185,10 @@ fn tip(given: &str, command: &Command, program: &Command) -> Option<String> {
         return None;
     }
     RELATED.into_iter().find_map(|other| {
-        let ours = replacement(given, program.find_subcommand(other)?)?;
+        let suggested = replacement(given, program.find_subcommand(other)?)?;
         Some(match (name, other) {
-            ("suite", "run") => format!("write {ours} in the `run` of a case in the suite file"),
-            _ => format!("`stormglass {name}` has no such flag; `stormglass {other}` has {ours}"),
+            ("suite", "run") => format!("write {suggested} in the `run` of a case in the suite file"),
+            _ => format!("`stormglass {name}` has no such flag; `stormglass {other}` has {suggested}"),
         })
     })
 }
@@ -198,9 +198,11 @@ fn replacement(given: &str, command: &Command) -> Option<String> {
     if let Some(long) = find_flag(command, given).and_then(Arg::get_long) {
         return Some(format!("--{long}"));
     }
-    let has_flag = |ours: &str| ours.split(' ').next().is_some_and(|flag| find_flag(command, flag).is_some());
-    let (_, ours) = FLAGS.iter().find(|(theirs, ours)| lists(theirs, given) && has_flag(ours))?;
-    Some((*ours).to_owned())
+    let has_flag =
+        |suggested: &str| suggested.split(' ').next().is_some_and(|flag| find_flag(command, flag).is_some());
+    let (_, suggested) =
+        FLAGS.iter().find(|(theirs, suggested)| lists(theirs, given) && has_flag(suggested))?;
+    Some((*suggested).to_owned())
 }
 
 /// A hunt hides the flags of `run` that it refuses.
