@@ -37,6 +37,15 @@ pub fn err(line: impl Display) {
     let _ = Log.write_all(format!("{line}\n").as_bytes());
 }
 
+/// Escapes the messages of later panics, which can quote the text that caused them.
+pub fn escape_panics() {
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let message = panic.to_string();
+        if runner_commands::escape(&message) == message { print(panic) } else { err(message) }
+    }));
+}
+
 /// Standard error, for a logger that writes whole lines.
 pub struct Log;
 
@@ -183,4 +192,22 @@ pub fn display_path(path: &std::path::Path) -> String {
     let here = std::env::current_dir().ok();
     let relative = here.as_deref().and_then(|here| path.strip_prefix(here).ok());
     relative.unwrap_or(path).display().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    #[should_panic = "##[error]a"]
+    fn an_escaped_panic_keeps_its_payload() {
+        super::escape_panics();
+        panic!("cannot slice `##[error]a`");
+    }
+
+    #[test]
+    fn a_panic_is_printed_without_its_commands() {
+        let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = command.arg("an_escaped_panic_keeps_its_payload").output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(printed.contains(r"cannot slice `\x23#[error]a`"), "{printed}");
+    }
 }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use machines::exit::Exit;
-use machines::output::runner_commands;
+use machines::output::{self, runner_commands};
 
 use super::{
     agent, bench, check, clean, confirm, convert, doctor, drive, explain, explore, hunt, list, maelstrom,
@@ -17,6 +17,7 @@ pub fn main() -> ExitCode {
     if let Some(exit) = node::serve_target(std::env::args_os()) {
         return exit.into();
     }
+    output::escape_panics();
     let command = match cli::parse(maelstrom::command_line()) {
         Ok(command) => command,
         Err(error) => {

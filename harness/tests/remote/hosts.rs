@@ -45,6 +45,21 @@ pub fn user_config() -> Result<(), Skip> {
     Ok(())
 }
 
+pub fn noisy_proxy() -> Result<(), Skip> {
+    let servers = Servers::start(1)?;
+    fs::create_dir(servers.dir().join(".ssh")).unwrap();
+    fs::write(servers.dir().join("proxy.sh"), "echo '##[error]no route' >&2").unwrap();
+    let dir = servers.dir().display();
+    let config =
+        format!("Host db1\n HostName 127.0.0.1\n IdentityFile {dir}/id\n ProxyCommand sh {dir}/proxy.sh\n");
+    fs::write(servers.dir().join(".ssh/config"), config).unwrap();
+    let mut command = Command::new(servers.options().program.unwrap());
+    command.env("HOME", servers.dir()).current_dir(servers.dir());
+    let text = output_of(command.args(["run", "raft-kv", "--faults=none", "--node=db1"]), 255);
+    assert!(text.contains(r"\x23#[error]no route") && !text.contains("##[error]"), "{text}");
+    Ok(())
+}
+
 pub fn second_run() -> Result<(), Skip> {
     let servers = Servers::start(1)?;
     let host = [servers.host(0, "root")];

@@ -49,6 +49,7 @@ const TESTS: &[(&str, Test)] = &[
     ("login_uses_the_agent_of_ssh_config", logins::identity_agent),
     ("login_selects_an_agent_key_by_its_public_key", logins::selected_agent_key),
     ("follows_aliases_and_proxies_of_ssh_config", hosts::user_config),
+    ("prints_the_messages_of_a_proxy_without_runner_commands", hosts::noisy_proxy),
     ("second_run_on_a_host_is_named_as_such", hosts::second_run),
     ("removes_old_builds_and_stale_directories", hosts::old_builds_and_directories),
     ("explains_unusable_hosts", ssh::unusable_hosts),

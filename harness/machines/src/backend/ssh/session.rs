@@ -8,7 +8,6 @@ use bytes::Bytes;
 use russh::client::{self, Handle};
 use russh::{Channel, ChannelMsg};
 use tokio::io::AsyncWriteExt;
-use tokio::process::Child;
 use tokio::time::timeout;
 
 use super::credentials::Credentials;
@@ -17,7 +16,7 @@ use super::handshake::{HostKeyCheck, LoginError};
 use super::host::SshHost;
 use super::known_hosts::KnownHosts;
 use super::login::log_in;
-use super::transport::Transport;
+use super::transport::{Proxy, Transport};
 use super::user_config::HostConfig;
 use crate::agent::Pipe;
 
@@ -41,7 +40,7 @@ pub(super) struct Session {
     pub(super) host: SshHost,
     /// The resolved address of the host.
     pub(super) address: IpAddr,
-    _proxy: Option<Child>,
+    _proxy: Option<Proxy>,
 }
 
 /// How a remote command ended.
@@ -89,15 +88,16 @@ impl Session {
             log_in(&mut handle, host, credentials).await?;
             Ok(handle)
         };
-        let handle = match timeout(LOGIN_LIMIT, login).await {
-            Ok(Ok(handle)) => handle,
-            Ok(Err(LoginError::Rejected(error))) => return Err(error),
-            Ok(Err(LoginError::Protocol(error))) => return Err(unreachable(error.to_string())),
-            Err(_) => {
-                return Err(unreachable(format!("the login timed out after {} s", LOGIN_LIMIT.as_secs())));
-            }
+        let failure = match timeout(LOGIN_LIMIT, login).await {
+            Ok(Ok(handle)) => return Ok(Session { handle, host: host.clone(), address, _proxy: proxy }),
+            Ok(Err(LoginError::Rejected(error))) => error,
+            Ok(Err(LoginError::Protocol(error))) => unreachable(error.to_string()),
+            Err(_) => unreachable(format!("the login timed out after {} s", LOGIN_LIMIT.as_secs())),
         };
-        Ok(Session { handle, host: host.clone(), address, _proxy: proxy })
+        if let Some(proxy) = proxy {
+            proxy.end().await;
+        }
+        Err(failure)
     }
 
     /// Runs a POSIX shell script to completion, with `input` as its standard input.
