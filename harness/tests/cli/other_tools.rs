@@ -38,6 +38,7 @@ fn a_usual_flag_gets_our_way() {
         ("check h.edn --html page.html", "use --report"),
         ("check h.edn --consistency-models serializable", "use --consistency"),
         ("check h.edn --verbose", "use --json"),
+        ("confirm case.toml --timeout 5m", "use a lower --confidence"),
         ("explain runs --verbose", "only `stormglass run`"),
         ("suite s.toml --xyzzy", "--help"),
         ("maelstrom test --xyzzy", "--help"),

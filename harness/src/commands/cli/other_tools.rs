@@ -72,6 +72,7 @@ const ADVICE: &[(&str, &str, &str)] = &[
     ("--time-limit --duration --time -t -d", "suite", SUITE_TIME),
     (TIMEOUT, "check", "use --check-limit"),
     (TIMEOUT, "shrink explore", "use --budget for the whole search"),
+    (TIMEOUT, "confirm", "the case sets the length of each run; use a lower --confidence for fewer runs"),
     ("--time-limit --duration --time -t", "check", "use --check-limit"),
     ("--duration --time -d", "hunt", "use --budget for the whole hunt, or --time-limit for one run"),
     (JUNIT, "suite merge", "a suite always writes junit.xml into its directory below --out"),
