@@ -536,6 +536,9 @@ impl FaultRunner {
             match (fault.selector().filter(|_| fault.is_on_nodes()), fault.nodes().unwrap_or_default()) {
                 (None, _) => return Ok(Vec::new()),
                 (Some(NodeSelector::Recovering), []) => return Err("no server was started recently"),
+                (Some(NodeSelector::Followers), []) => {
+                    return Err("no node is a follower of a known primary");
+                }
                 (Some(_), []) => return Err(NO_PRIMARY),
                 (Some(_), nodes) => nodes.to_vec(),
             };

@@ -258,8 +258,8 @@ fn reader_under_faults(log: &NemesisLog, results: &RunResults) -> Option<Claim> 
 fn recovered(results: &RunResults) -> Claim {
     let status = match results.recovery.recovered {
         Some(true) => Status::Shown,
-        Some(false) => Status::Broken,
-        None => Status::NotShown,
+        _ if results.stayed_down() => Status::Broken,
+        _ => Status::NotShown,
     };
     Claim::new(Topic::Recovered, status, &results.recovery.reason)
 }

@@ -46,7 +46,6 @@ pub fn compose(
     // A history that no checker has checked is never valid.
     let worst = checkers.0.iter().map(|(_, result)| result.verdict).max().unwrap_or(Unknown);
     let finding = finding(checkers, worst);
-    let down = if has_worked(checkers) { exit_code::NOT_RECOVERED } else { exit_code::UNKNOWN };
     let (verdict, exit_code, reason) = match (error, worst, coverage.verdict, recovery.recovered) {
         (RunError::Failed(cause), Invalid, _, _) => {
             (Invalid, exit_code::INVALID, format!("{finding} {}", later_failure(&sentence(cause))))
@@ -71,25 +70,25 @@ pub fn compose(
             "The run was interrupted. No violation was found up to that point.".to_owned(),
         ),
         (RunError::None, Invalid, _, _) => (Invalid, exit_code::INVALID, finding),
-        (RunError::None, Unknown, _, Some(false)) => (
+        (RunError::None, Unknown, _, Some(false)) if has_worked(checkers) => (
             Unknown,
-            down,
+            exit_code::NOT_RECOVERED,
             format!(
                 "The system did not recover: {} Its consistency is unknown: {finding}",
                 recovery_failure(recovery)
             ),
         ),
-        (RunError::None, Unknown, _, Some(true) | None) => (Unknown, exit_code::UNKNOWN, finding),
-        (RunError::None, Valid, Thin, Some(false)) => (
+        (RunError::None, Unknown, _, _) => (Unknown, exit_code::UNKNOWN, finding),
+        (RunError::None, Valid, Thin, Some(false)) if has_worked(checkers) => (
             Unknown,
-            down,
+            exit_code::NOT_RECOVERED,
             format!(
                 "The system did not recover: {} No violation found, but coverage was insufficient: {}",
                 recovery_failure(recovery),
                 coverage.reason
             ),
         ),
-        (RunError::None, Valid, Thin, Some(true) | None) => (
+        (RunError::None, Valid, Thin, _) => (
             Unknown,
             exit_code::UNKNOWN,
             format!("No violation found, but coverage was insufficient: {}", coverage.reason),

@@ -10,6 +10,7 @@ const SECOND: u64 = 1_000_000_000;
 fn unrecovered(seen: Json, answer: impl Fn(&Turn) -> Answer) -> Checked {
     let wait = json!({"recovered": false, "seen": {"seconds": 60.0, "clients": seen}});
     let run = Stored::with_limit(json!({"kind": "max-outage", "ms": 1e6})).without_recovery();
+    let run = run.with_plan("recovery_limit_ms", json!(30_000));
     let run = run.kill("db-1", 10_000..12_000).kill("api-2", 30_000..32_000).kill("cache-1", 50_000..52_000);
     run.event(2 * LOAD_END, "recovery", wait).traffic(0..2 * LOAD_END - 100, 100, answer).check()
 }
@@ -43,7 +44,9 @@ fn refused_writes_are_dated_from_their_first_failure_although_reads_work() {
     let seen = json!({"clients": 4, "refuses_changes": true});
     let checked = unrecovered(seen, |it| if it.time > 30_000 && !it.is_read { FAIL } else { OK });
     assert_dated_from_second_kill(&checked);
-    checked.says("explanation", "It still worked only in part");
+    checked
+        .says("explanation", "It still worked only in part")
+        .says("explanation", "The run waited past --recovery-limit (30");
 }
 
 #[test]

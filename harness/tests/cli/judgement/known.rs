@@ -2,7 +2,7 @@
 
 use super::{HUNT, Project, SIMULATED, each};
 
-fn entry(finding: &str) -> String {
+pub(super) fn entry(finding: &str) -> String {
     format!("[[known]]\nfinding = '{finding}'\nlink = 'https://example.org/1'\nuntil = '2999-01-01'\n")
 }
 

@@ -8,6 +8,7 @@ use super::record::Record;
 use super::{Explanation, Outcome, parts};
 use crate::account::log_step::LogStep;
 use crate::account::reach::Reach;
+use crate::evidence::thresholds::asking::PAST_THE_LIMIT;
 use crate::judgement::low_service::LowService;
 use crate::judgement::rules::coverage::succeeded;
 use crate::judgement::rules::room;
@@ -112,7 +113,11 @@ pub(super) fn notes(record: &Record<'_>, outcome: Outcome) -> Vec<String> {
         notes.extend(results.harness_failure().map(later_failure));
     }
     if outcome != Outcome::NotRecovered && results.recovery.recovered == Some(false) {
-        notes.push(format!("The system also did not recover. {}", sentence(&results.recovery.reason)));
+        let state = match results.stayed_down() {
+            true => "The system also did not recover",
+            false => "The failures lasted until the end of the run",
+        };
+        notes.push(format!("{state}. {}", sentence(&results.recovery.reason)));
     }
     if !matches!(outcome, Outcome::Unknown | Outcome::NotStarted) {
         notes.extend(crash(record).map(|crash @ Crash { node, time, status, .. }| {
@@ -207,11 +212,25 @@ fn failed_upgrade(record: &Record<'_>, upgrade: &FailedUpgradeEvent) -> Explanat
 }
 
 pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
-    let general = still_unavailable(record);
+    let mut general = still_unavailable(record);
+    general.notes.extend(note_on_long_wait(record));
     match record.log.first() {
         Some(part) => parts::name_stuck(record, &part, general),
         None => parts::name_unrecovered(record, general),
     }
+}
+
+/// Without this note, a wait that is longer than the user's limit looks like an ignored flag.
+fn note_on_long_wait(record: &Record<'_>) -> Option<String> {
+    let limit = record.plan.recovery_limit_ms?.saturating_mul(1_000_000);
+    let waited = record.results.recovery.seconds? * 1e9;
+    let is_long = waited >= limit.saturating_add(PAST_THE_LIMIT) as f64;
+    is_long.then(|| {
+        format!(
+            "The run waited past --recovery-limit ({}) to see whether the failures went on.",
+            duration(limit)
+        )
+    })
 }
 
 fn still_unavailable(record: &Record<'_>) -> Explanation {

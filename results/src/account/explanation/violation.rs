@@ -106,10 +106,14 @@ pub(super) fn explain<'a>(
     title.extend(cause.or(released).or(stalled).or_else(fault_phrase).map(|cause| format!(", {cause}")));
     let operations = operations(record, evidence, roles, contrast.as_ref(), release.as_ref());
     let is_cycle = matches!(evidence, Evidence::TransactionCycle(_));
+    // A fault after the first miss of lost data is unrelated, even if it came before the final read.
+    let first_shown = interval.filter(|_| faults.0.is_empty()).map(|(_, to)| to);
+    let harmed_by = case.time.map(|time| first_shown.map_or(time, |shown| shown.min(time)));
     let mut explanation = Explanation {
         title,
         sentence: case.sentence,
-        fault_sentence: fault_sentence(record, &faults, case.time, stall),
+        fault_sentence: fault_sentence(record, &faults, harmed_by, stall)
+            .or_else(|| stored_faults(record, case.time)),
         notes,
         anomaly: Some(clean(anomaly_name(anomaly(evidence)), 60)),
         key: case.key,
@@ -162,7 +166,7 @@ fn fault_sentence(
 ) -> Option<String> {
     match stall {
         Some(stall) => Some(faults.sentence_with_stall(record, time, stall)),
-        None => faults.sentence(record, time).or_else(|| stored_faults(record, time)),
+        None => faults.sentence(record, time),
     }
 }
 
