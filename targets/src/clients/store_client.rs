@@ -28,6 +28,8 @@ use super::succession::{Claims, Statuses, Steered};
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
 /// The redirections that one round follows. Nodes that disagree about a slot redirect to each other.
 const MAX_REDIRECTS: usize = 3;
+/// Of so many attempts to connect that time out in a row, the last may take the time of a whole operation.
+const ATTEMPTS_PER_LONG_CONNECT: u32 = 4;
 
 /// The pause after a failed connection to the home node, which prevents a tight loop against a dead
 /// node.
@@ -89,6 +91,8 @@ pub struct StoreClient {
     time_limit: Duration,
     /// The connection limit if the task has none.
     connect_limit: Duration,
+    /// The attempts to connect that have timed out in a row.
+    timed_out_connects: u32,
     directory: Option<Arc<dyn Directory>>,
     /// The client that reads the home node's own copy, once it was needed.
     replica: Option<Box<StoreClient>>,
@@ -143,6 +147,7 @@ impl StoreClient {
             route,
             time_limit: op_timeout.mul_f64(0.75),
             connect_limit: connect_limit::for_nodes(op_timeout),
+            timed_out_connects: 0,
             directory: None,
             replica: None,
         }
@@ -380,6 +385,17 @@ impl StoreClient {
         self.nodes.get(self.current).is_some_and(|server| server.connection.is_some())
     }
 
+    /// On a starved server, clients that give up early and try again keep each other from ever connecting. A client
+    /// with no other node to try therefore waits longer at times, unless the user has set another limit.
+    fn next_connect_limit(&self) -> Duration {
+        let limit = connect_limit::chosen().unwrap_or(self.connect_limit);
+        // Stored simulated cases must keep their timing.
+        let may_extend =
+            self.nodes.len() == 1 && limit == self.connect_limit && !serving::simulator::is_active();
+        let is_due = (self.timed_out_connects + 1).is_multiple_of(ATTEMPTS_PER_LONG_CONNECT);
+        if may_extend && is_due { self.time_limit } else { limit.min(self.time_limit) }
+    }
+
     async fn attempt(
         &mut self,
         op: &Op,
@@ -387,15 +403,16 @@ impl StoreClient {
         asking: bool,
         deadline: Instant,
     ) -> Result<Value, ClientError> {
+        let limit = self.next_connect_limit();
         let Some(server) = self.nodes.get_mut(self.current) else {
             return Err(ClientError::unsent("the cluster has no such node"));
         };
         let mut connection = match server.connection.take() {
             Some(connection) => connection,
             None => {
-                let limit = connect_limit::chosen().unwrap_or(self.connect_limit).min(self.time_limit);
                 let connecting = self.protocol.connect(&server.address);
                 let connected = timeout_at(deadline.min(Instant::now() + limit), connecting).await;
+                self.timed_out_connects = if connected.is_err() { self.timed_out_connects + 1 } else { 0 };
                 connected.map_err(|_| connect_limit::exceeded(server.name.as_str(), limit))??
             }
         };

@@ -29,6 +29,9 @@ impl Protocol for FakeProtocol {
         if address == "down" {
             return Err(ClientError::unsent("connection refused"));
         }
+        if address == "starved" {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
         let asked = Arc::clone(&self.asked);
         Ok(Box::new(FakeConnection { address: address.to_owned(), answers: self.answers, asked }))
     }
@@ -119,4 +122,23 @@ async fn failover_routes_find_the_serving_node() {
     // A final rejection is not retried on other nodes.
     let (write, _, asked) = outcomes(&["a", "b"], Route::Anywhere, |_| Err(ClientError::refused("no"))).await;
     assert_eq!((write, asked.len()), (Outcome::Fail(Value::from("no")), 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_only_server_gets_more_time_to_connect_unless_the_user_has_set_a_limit() {
+    let op_timeout = Duration::from_secs(2);
+    for (limit, is_served) in
+        [(connect_limit::for_nodes(op_timeout), true), (Duration::from_millis(400), false)]
+    {
+        let protocol = Arc::new(FakeProtocol { answers: |_| Ok(Value::Int(5)), asked: Arc::default() });
+        let nodes = [(Name::from("n1"), "starved".to_owned())];
+        let mut client = StoreClient::with_protocol(protocol, nodes, 0, Route::Home, op_timeout);
+        let read = Op::new("read", Value::pair("r", Value::Nil));
+        let mut served = Vec::new();
+        for _ in 0..ATTEMPTS_PER_LONG_CONNECT {
+            let outcome = connect_limit::scope(limit, client.invoke(&read)).await;
+            served.push(matches!(outcome, Outcome::Ok(_)));
+        }
+        assert_eq!(served, [false, false, false, is_served], "{limit:?}");
+    }
 }
