@@ -154,12 +154,17 @@ fn live_updates_are_lost_only_without_watch() {
         "{unwatched}"
     );
 
-    let has_read_after_a_conflict = |dir: &TestDir| {
+    // An interrupted run has no final reads, and a counter that was never read leaves the verdict unknown.
+    let has_read_all_after_a_conflict = |dir: &TestDir| {
         let is_conflict = |event: &Json| event["type"] == "fail" && event.to_string().contains("conflict");
         let later = dir.history().into_iter().skip_while(|event| !is_conflict(event));
-        later.filter(|event| is_ok(event) && event["f"] == "read").count() > 20
+        let reads = Vec::from_iter(later.filter(|event| is_ok(event) && event["f"] == "read"));
+        let shows_increment =
+            |counter| reads.iter().any(|it| it["value"][0] == counter && it["value"][1].is_i64());
+        reads.len() > 20 && ["c0", "c1", "c2", "c3"].into_iter().all(shows_increment)
     };
-    assert_eq!(counter_after("watch", &has_read_after_a_conflict)["verdict"], "valid");
+    let watched = counter_after("watch", &has_read_all_after_a_conflict);
+    assert_eq!(watched["verdict"], "valid", "{watched}");
 }
 
 #[test]
