@@ -90,6 +90,12 @@ fn live_rare_reads_that_mostly_fail_are_asked_for_and_have_their_own_fingerprint
 }
 
 #[test]
+fn live_a_list_that_no_read_returns_after_a_fault_comes_with_a_doubt_about_its_length() {
+    let Some((_dir, ended)) = api("all-reads", SHORT_LIMIT) else { return };
+    assert_says(&ended.with_code(3), "has not tested whether its own load made the list too long");
+}
+
+#[test]
 fn live_a_crash_under_the_servers_own_supervisor_is_a_crash() {
     let Some(dir) = project("db-1") else { return };
     let ended =

@@ -52,6 +52,7 @@ def refuses(is_change):
     if FLAW == "standby":
         return is_change and (NODE == "api-1") == has_lost_db
     flaws = {"one-node": is_change and NODE == "api-2", "pool": number % 2 == 0}
+    flaws["all-reads"] = not is_change
     flaws["reads"] = not is_change and next(reads) % 4 > 0
     if FLAW == "child" and number == 5:
         print("[7] [ERROR] Worker (pid:9) was sent SIGSEGV!", flush=True)

@@ -1,17 +1,23 @@
 //! Explains a single part that has not recovered, and the tests that a run has made of its workers.
 
+use checkers::EventType;
+
 use super::Explanation;
 use super::faults::Faults;
 use super::onset::failing_since;
 use super::record::Record;
 use crate::account::log_step::LogStep;
 use crate::evidence::claims::unseen::last_healing;
+use crate::evidence::ledger::entries::Seen;
 use crate::judgement::rules::recovery::{FAILING_LOGIN, Unrecovered, beside_clients};
 use crate::record::nemesis::events::FromValue;
 use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
+use crate::record::recovery_wait::PartSeen;
 use crate::text::words::{clean, distinct, list, moment, sentence};
 
 const MORE_TIME: &str = "If it only needs more time, raise --recovery-limit";
+const UNTESTED_LENGTH: &str = "The run has not tested whether its own load made the list too long to read. If the \
+                               reads also fail with --faults none, that is the cause.";
 
 /// Puts the part into an explanation of a system that has not recovered.
 pub(super) fn name_stuck(record: &Record<'_>, event: &StuckPartEvent, general: Explanation) -> Explanation {
@@ -77,6 +83,7 @@ pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Exp
     };
     match unrecovered {
         Unrecovered::Part(part) => {
+            explanation.notes.extend(is_unreadable_list(record, &part).then(|| UNTESTED_LENGTH.to_owned()));
             let part_of_log = format!(" from {} on", record.in_logs(since));
             if let Some(step) = explanation.log_step.take_if(|step| step.nodes.is_empty()) {
                 explanation.advise_reading(LogStep { part: part_of_log, ..step });
@@ -96,6 +103,14 @@ pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Exp
         }
     }
     explanation
+}
+
+/// A limit on the length of a list, first met during a fault, leaves the same history as reads that the fault broke.
+fn is_unreadable_list(record: &Record<'_>, part: &PartSeen) -> bool {
+    let is_of_reads = part.changes == Some(false) || part.operation.as_deref() == Some("read");
+    let last_read =
+        || record.history.events().rfind(|it| it.event_type == EventType::Ok && it.f.as_str() == "read");
+    is_of_reads && part.lately.served == 0 && last_read().is_some_and(|read| Seen::from(read).is_list())
 }
 
 /// Says that the run has stopped workers, which the user has not asked for.

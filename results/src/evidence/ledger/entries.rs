@@ -55,7 +55,7 @@ impl<'e> Seen<'e> {
     }
 
     /// Returns whether its value is a list, and not the pair of a key and its value.
-    pub(super) fn is_list(&self) -> bool {
+    pub(crate) fn is_list(&self) -> bool {
         let is_list = match self.value {
             Held::Plain(value) => value.as_list().is_some(),
             Held::Encoded(value) => value.as_list().is_some(),
