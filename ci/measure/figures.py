@@ -5,6 +5,7 @@ Run it at the repository's root. The exit code is 2 for a wrong argument.
 """
 
 import argparse
+import fnmatch
 import json
 import resource
 import shlex
@@ -37,11 +38,16 @@ def describe(case: Json, run: Json) -> str:
     return f"{case['name']}: exit code {run['exit_code']}: {run['reason']}\n  run again: {run['rerun']}"
 
 
-def is_known_defect(guard: Json, case: Json, run: Json) -> bool:
-    defect = guard.get("defect")
-    if not defect or case["name"] != defect["case"] or run["exit_code"] != INVALID:
+def matches(name: str, globs: list[str]) -> bool:
+    return any(fnmatch.fnmatchcase(name, glob) for glob in globs)
+
+
+def shows_only(defect: Json, case: Json, run: Json) -> bool:
+    if not matches(case["name"], defect["cases"]) or run["exit_code"] != defect["exit_code"]:
         return False
-    return defect["anomaly"] in run["anomalies"] and set(run["anomalies"]) <= {defect["anomaly"], *defect["beside"]}
+    findings = [entry["name"] for entry in run.get("known", {}).get("wanted", [])]
+    others = [name for name in findings if not matches(name, [defect["finding"]])]
+    return len(others) < len(findings) and all(matches(name, defect["beside"]) for name in others)
 
 
 def judge_correct(guard: Json, cases: list[Json]) -> Iterator[str]:
@@ -49,8 +55,9 @@ def judge_correct(guard: Json, cases: list[Json]) -> Iterator[str]:
     yield from check_total(guard, len(runs))
     undecided = 0
     for case, run in runs:
-        if is_known_defect(guard, case, run):
-            print(f"known defect ({guard['defect']['about']}): {describe(case, run)}")
+        defects = [defect for defect in guard.get("defects", []) if shows_only(defect, case, run)]
+        if defects:
+            print(f"known defect ({defects[0]['about']}): {describe(case, run)}")
         elif run["exit_code"] in guard["undecided_codes"]:
             print(f"undecided: {describe(case, run)}")
             undecided += 1

@@ -27,6 +27,10 @@ def run(exit_code, *anomalies):
     return {"exit_code": exit_code, "anomalies": list(anomalies), "reason": "the reason", "rerun": "the command"}
 
 
+def failed(exit_code, *findings):
+    return {**run(exit_code), "known": {"wanted": [{"field": "finding", "name": name} for name in findings]}}
+
+
 def case(name, *runs, controls=(0,)):
     return {"name": name, "expected": "invalid:lost|diverged", "runs": runs, "controls": [run(it) for it in controls]}
 
@@ -41,24 +45,30 @@ class Judging(unittest.TestCase):
 
 
 class CorrectSystems(Judging):
-    zookeeper = GUARDS["correct-systems"]["defect"]["case"]
+    zookeeper = "short/zookeeper/set/--profile disk"
+    postgres = "short/postgres/counter/--profile brutal"
+    empty_lock_file = 'no-restart: UTC [#] FATAL: lock file "postmaster.pid" is empty'
 
     def problems(self, *cases):
         guard = GUARDS["correct-systems"]
         valid = [run(0)] * (guard["total"] - sum(len(it["runs"]) for it in cases))
         return list(figures.judge_correct(guard, [case("valid", *valid), *cases]))
 
-    def test_the_known_defect_passes_and_is_printed(self):
-        self.assertEqual(self.problems(case(self.zookeeper, run(1, "lost", "incomparable"))), [])
+    def test_a_known_defect_passes_and_is_printed(self):
+        self.assertEqual(self.problems(case(self.zookeeper, failed(1, "lost: set", "incomparable: set"))), [])
         self.assertRegex(self.printed.getvalue(), r"known defect .*ZooKeeper.*the reason\n.*the command")
+        self.assertEqual(self.problems(case(self.postgres, failed(3, self.empty_lock_file))), [])
+        self.assertRegex(self.printed.getvalue(), r"known defect .*PostgreSQL.*the reason\n.*the command")
 
     def test_any_other_failure_fails(self):
         for other in (
-            case("short/etcd/set/--profile brutal", run(1, "lost")),
-            case(self.zookeeper, run(1, "lost", "duplicated")),
-            case(self.zookeeper, run(1, "incomparable")),
+            case("short/etcd/set/--profile brutal", failed(1, "lost: set")),
+            case(self.zookeeper, failed(1, "lost: set", "duplicated: set")),
+            case(self.zookeeper, failed(1, "incomparable: set")),
             case(self.zookeeper, run(1)),
-            case(self.zookeeper, run(3)),
+            case(self.zookeeper, failed(3, self.empty_lock_file)),
+            case(self.postgres, failed(3, "no-restart: PANIC: could not locate a valid checkpoint record")),
+            case(self.postgres, failed(1, self.empty_lock_file, "lost: set")),
             case(self.zookeeper, run(255)),
         ):
             self.assertEqual(len(self.problems(other)), 1, other)
