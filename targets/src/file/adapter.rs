@@ -124,10 +124,10 @@ impl Adapter for FileTarget {
         let started = self.last_start(&node.name)?;
         self.ask_ready(&started).await?;
         let status = match &started.transport {
-            Transport::Store(protocol) if crate::io::route::installed().is_some() => {
-                probes::with_login_timeout(protocol.status(&started.address)).await?
+            Transport::Store(protocol) => {
+                let op_timeout = started.request.as_ref().map(|it| it.options.op_timeout).unwrap_or_default();
+                probes::with_status_timeout(op_timeout, protocol.status(&started.address)).await?
             }
-            Transport::Store(protocol) => probes::with_timeout(protocol.status(&started.address)).await?,
             Transport::Program(_) => {
                 ReadyProbe::Tcp(started.address.clone()).ask(None, &self.base_dir).await?;
                 NodeStatus { primary: false, term: None, leader: None, applied: None }

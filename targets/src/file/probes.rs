@@ -16,6 +16,8 @@ use super::template::{Scope, Templates};
 use crate::clients::web::{HttpRequest, HttpResponse, WebConnection, split_url};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
+/// The share of the timeout of operations that a status may take. By default, that gives [`RESPONSE_TIMEOUT`].
+const STATUS_SHARE_PERCENT: u32 = 40;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The default timeout for a readiness command. It is long because some commands start a JVM.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -177,7 +179,7 @@ impl ReadyProbe {
         };
         let (mut output, mut raw) = (String::new(), String::new());
         let outcome = match self {
-            ReadyProbe::Tcp(address) => with_timeout(crate::io::transport::connect(address))
+            ReadyProbe::Tcp(address) => within(RESPONSE_TIMEOUT, "", crate::io::transport::connect(address))
                 .await
                 .map(drop)
                 .map_err(|error| format!("{address}: {error}")),
@@ -358,25 +360,26 @@ pub fn response_variables(status: u16, text: &str) -> Vec<(&'static str, Value)>
     names.into_iter().chain(json).collect()
 }
 
-/// Awaits `answer` for at most [`RESPONSE_TIMEOUT`].
-pub async fn with_timeout<T, E: ToString>(answer: impl Future<Output = Result<T, E>>) -> Result<T, String> {
-    within(RESPONSE_TIMEOUT, answer).await
-}
-
-/// Awaits a status that may take a login with a slow hash of the password, at a pooler and at its server.
-pub async fn with_login_timeout<T, E: ToString>(
-    answer: impl Future<Output = Result<T, E>>,
+/// Awaits a server's status. Each request opens a connection, so a server that is slow to accept one needs the longer
+/// timeout here too.
+pub async fn with_status_timeout<T, E: ToString>(
+    op_timeout: Duration,
+    status: impl Future<Output = Result<T, E>>,
 ) -> Result<T, String> {
-    within(LOGIN_TIMEOUT, answer).await
+    // Over a route, a login may hash its password at a pooler and at its server.
+    let least = if crate::io::route::installed().is_some() { LOGIN_TIMEOUT } else { RESPONSE_TIMEOUT };
+    let limit = least.max(op_timeout / 100 * STATUS_SHARE_PERCENT);
+    within(limit, ", which a longer --op-timeout raises", status).await
 }
 
 async fn within<T, E: ToString>(
     limit: Duration,
+    remedy: &str,
     answer: impl Future<Output = Result<T, E>>,
 ) -> Result<T, String> {
     match timeout(limit, answer).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no response within {} ms", limit.as_millis())),
+        Err(_) => Err(format!("no response within {} ms{remedy}", limit.as_millis())),
     }
 }
 
@@ -445,6 +448,17 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_longer_timeout_of_operations_gives_a_slow_server_time_for_its_status() {
+        let status = async || {
+            tokio::time::sleep(Duration::from_millis(1500)).await;
+            Ok::<(), String>(())
+        };
+        let error = with_status_timeout(Duration::from_secs(2), status()).await.unwrap_err();
+        assert_eq!(error, "no response within 800 ms, which a longer --op-timeout raises");
+        assert_eq!(with_status_timeout(Duration::from_secs(5), status()).await, Ok(()));
+    }
 
     #[test]
     fn log_probe_ignores_old_and_partial_lines() {
