@@ -27,7 +27,10 @@ pub(crate) struct Reach {
 impl Reach {
     pub(crate) fn of(log: &NemesisLog, plan: &StoredPlan) -> Self {
         let installed = || log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
-        let length = |attempt: &Attempt| Some(attempt.heal.as_ref()?.time.saturating_sub(attempt.time));
+        let length = |attempt: &Attempt| {
+            let end = log.cut_short_at(attempt).unwrap_or(attempt.heal.as_ref()?.time);
+            Some(end.saturating_sub(attempt.time))
+        };
         let mut reach = Reach {
             longest_fault_ms: installed().filter_map(length).max().map(|ns| ns / 1_000_000),
             fewer_clients: ClientsEvent::of(log).filter(|event| Some(event.count) < plan.concurrency),

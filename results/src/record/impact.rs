@@ -95,6 +95,7 @@ pub(crate) fn while_active(impacts: &[Impact], history: &History, log: &NemesisL
         let to = attempt.heal.as_ref().map_or(end, |heal| {
             FaultEvent::read(&history.event(heal.position).to_event().value).began.unwrap_or(heal.time)
         });
+        let to = log.cut_short_at(attempt).unwrap_or(to);
         let (from, to) = (attempt.in_force_from(history).max(begin), to.min(end));
         let sent = &operations[operations.partition_point(|(call, _)| *call < from)..];
         let sent = &sent[..sent.partition_point(|(call, _)| *call <= to)];

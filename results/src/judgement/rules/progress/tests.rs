@@ -162,3 +162,15 @@ fn coverage_says_that_the_only_server_was_down() {
     service.refine(&mut coverage);
     assert!(coverage.reason.ends_with("because the only server was down."), "{}", coverage.reason);
 }
+
+#[test]
+fn a_pause_ends_when_kills_have_hit_all_its_nodes() {
+    let served_in_pause = |paused: &[&str]| {
+        let mut pause = fault("pause", 1, 7, json!({"nodes": paused, "id": 1}));
+        pause[1]["value"]["id"] = json!(1);
+        pause[1]["evidence"] = json!({"ended_early": [{"node": "n1", "found": "restarted meanwhile"}]});
+        run("w---wwwww", &[pause, kill(2, 3, &["n1"])]).by_fault["pause"].ok
+    };
+    assert_eq!(served_in_pause(&["n1"]), 0);
+    assert_eq!(served_in_pause(&["n1", "n2"]), 3);
+}

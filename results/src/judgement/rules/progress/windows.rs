@@ -29,6 +29,7 @@ impl<'a> Window<'a> {
             let end = heal.map_or(limit, |heal| {
                 FaultEvent::read(&history.event(heal.position).to_event().value).began.unwrap_or(heal.time)
             });
+            let end = log.cut_short_at(attempt).unwrap_or(end);
             let start = attempt.in_force_from(history);
             Window {
                 attempt,
