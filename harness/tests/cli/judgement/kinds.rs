@@ -53,10 +53,14 @@ fn an_entry_for_the_gravest_kind_accepts_the_lesser_one_but_not_the_reverse() {
 
 #[test]
 fn data_that_was_missing_before_the_first_fault_is_not_dated_from_the_last() {
-    let run = Project::new().execute(&format!("run {SIMULATED} --opt behavior=drops --seed 1 --json"));
-    let results = run.with_code(1).json();
+    let command = format!("run {SIMULATED} --opt behavior=drops --seed 1");
+    let summary = Project::new().execute(&command).with_code(1).stdout;
+    assert!(summary.contains("but already missing at"), "{summary}");
+    let results = Project::new().execute(&format!("{command} --json")).with_code(1).json();
     let sentence = results["explanation"]["fault_sentence"].as_str().unwrap();
     assert!(sentence.starts_with("The first fault was recorded later"), "{sentence}");
+    let next_step = results["explanation"]["next_step"].as_str().unwrap();
+    assert!(!next_step.contains("disk"), "{next_step}");
 }
 
 #[test]

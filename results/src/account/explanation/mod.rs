@@ -80,7 +80,8 @@ impl Explanation {
     /// Says when the harm began, if that was before `time`, which is the moment of the clearest case.
     pub(crate) fn onset(&self) -> Option<String> {
         if matches!(self.anomaly.as_deref(), Some("lost" | "lost-write")) {
-            return self.since.map(|since| format!("lost at some time after {}", moment(since)));
+            let missed = self.missed_at.map(|time| format!("already missing at {}", moment(time)));
+            return missed.or(self.since.map(|since| format!("lost at some time after {}", moment(since))));
         }
         let first = moment(self.groups.first()?.first.filter(|first| Some(*first) < self.time)?);
         (first != moment(self.time?)).then(|| format!("already seen at {first}"))

@@ -8,7 +8,7 @@ use checkers::registry::anomaly_name;
 
 use super::blame::{Threat, is_loss};
 use super::deployment::Incident;
-use super::faults::Faults;
+use super::faults::{Faults, injected};
 use super::record::Record;
 use super::{Explanation, Role};
 use crate::account::log_step::LogStep;
@@ -28,12 +28,17 @@ fn advice(
     shape: Shape<'_>,
     faults: &Faults<'_>,
     has_release: bool,
+    interval: Option<(u64, u64)>,
 ) -> &'static str {
     let roles = &record.plan.roles;
+    // Servers that the run has not started can restart unseen.
+    let sees_restarts = record.is_run() && record.plan.endpoints.is_empty();
+    let precedes_faults =
+        sees_restarts && interval.is_some_and(|(_, to)| injected(record).all(|it| it.time > to));
     // A disk loses nothing while every server keeps running.
     let separates = |(fault, _): &(&Attempt, _)| Threat::of(fault) == Some(Threat::Separation);
-    let spares_disks =
-        !faults.0.is_empty() && faults.0.iter().all(separates) && record.log.crashes.is_empty();
+    let only_separates = !faults.0.is_empty() && faults.0.iter().all(separates);
+    let spares_disks = (only_separates || precedes_faults) && record.log.crashes.is_empty();
     // Maelstrom's protocol gives a program no disk.
     let uses_disk = !record.plan.diskless && !record.plan.is_maelstrom();
     let system = System {
@@ -149,7 +154,7 @@ impl Explanation {
         let incident = Incident::of(record, evidence, faults.first());
         self.notes.extend(incident.as_ref().and_then(Incident::settings));
         let on_cause = on_faults.or_else(|| incident?.advice());
-        let on_anomaly = advice(record, evidence, roles.shape, faults, has_release);
+        let on_anomaly = advice(record, evidence, roles.shape, faults, has_release, interval);
         let check = format!("check {}", on_cause.as_deref().unwrap_or(on_anomaly));
         let Some((from, to)) = interval.filter(|_| record.is_run()) else { return self.advise(&check) };
         let involved =

@@ -39,7 +39,9 @@ fn an_unknown_anomaly_has_its_name_as_title() {
 
 #[test]
 fn the_advice_names_only_the_parts_that_the_system_has() {
-    let history = history(&writes(1, 0, 0));
+    // Without a fault, no disk is suspected.
+    let kill = r#"{"time":0,"process":"nemesis","type":"info","f":"kill","value":{"action":"install"},"outcome":"installed"}"#;
+    let history = history(&format!("{kill}\n{}", writes(1, 0, 0)));
     for (plan, has_disk, has_replicas) in [
         (json!({"target": "t", "nodes": ["n1", "n2"]}), true, true),
         (json!({"target": "t", "nodes": ["n1"]}), true, false),
@@ -47,7 +49,7 @@ fn the_advice_names_only_the_parts_that_the_system_has() {
         (json!({"target": "maelstrom", "nodes": ["n1", "n2"]}), false, true),
         (json!({"target": "maelstrom", "nodes": ["n1"]}), false, false),
     ] {
-        let lost = Finding::new(&history, "lost", "1 is lost".to_owned(), &[0]);
+        let lost = Finding::new(&history, "lost", "1 is lost".to_owned(), &[1]);
         let results = RunResults { plan, ..results(&history, invalid([lost]), true, &RunError::None) };
         let step = Explanation::of(&results, &history).next_step.unwrap();
         assert_eq!((step.contains("disk"), step.contains("replicas")), (has_disk, has_replicas), "{step}");

@@ -46,6 +46,9 @@ pub struct Explanation {
     pub call: Option<usize>,
     /// When the contradicting answer arrived.
     pub since: Option<u64>,
+    /// When lost data was first missed, if no fault came before that.
+    #[serde(skip)]
+    pub(crate) missed_at: Option<u64>,
     /// The time from `since` to the wrong operation, if the anomaly has such a gap.
     pub gap: Option<u64>,
     /// The evidence that `sentence` describes.

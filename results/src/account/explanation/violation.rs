@@ -122,6 +122,7 @@ pub(super) fn explain<'a>(
         time: case.time,
         call: roles.reveals.map(|it| it.call),
         since: record.time(roles.contradicts.and_then(|it| it.ret_time)),
+        missed_at: first_shown.filter(|shown| Some(*shown) < case.time),
         gap: case.gap,
         evidence: Some(case.evidence),
         operations,
