@@ -39,6 +39,7 @@ fn a_usual_flag_gets_our_way() {
         ("check h.edn --consistency-models serializable", "use --consistency"),
         ("check h.edn --verbose", "use --json"),
         ("confirm case.toml --timeout 5m", "use a lower --confidence"),
+        ("confirm case.toml --junit out.xml", "writes no JUnit file"),
         ("explain runs --verbose", "only `stormglass run`"),
         ("suite s.toml --xyzzy", "--help"),
         ("maelstrom test --xyzzy", "--help"),

@@ -76,6 +76,11 @@ const ADVICE: &[(&str, &str, &str)] = &[
     ("--time-limit --duration --time -t", "check", "use --check-limit"),
     ("--duration --time -d", "hunt", "use --budget for the whole hunt, or --time-limit for one run"),
     (JUNIT, "suite merge", "a suite always writes junit.xml into its directory below --out"),
+    (
+        JUNIT,
+        "confirm shrink try",
+        "this command writes no JUnit file; `stormglass run` and `stormglass suite` do",
+    ),
     (HTML, "suite hunt", "this command always writes index.html into its directory below --out"),
     (HTML, "run", "a run always writes report.html into its directory below --out"),
     (COUNT, "run", "`stormglass hunt` and `stormglass suite` perform many runs"),
