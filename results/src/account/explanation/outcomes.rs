@@ -339,10 +339,11 @@ fn unknown(record: &Record<'_>) -> Explanation {
             CrashCause::Mistake(ProtocolMistake { what, text, remedy }) => {
                 (format!("No verdict: {node} {what}"), format!("The program on {node} {text}"), Some(remedy))
             }
-            _ if crash.is_of_client() => {
-                let remedy = "Correct the library or the client; nodes/*/client.log has the whole error";
-                (format!("No verdict: {node} crashed"), text.to_owned(), Some(remedy.to_owned()))
-            }
+            _ if crash.is_of_client() => (
+                format!("No verdict: {node} crashed"),
+                text.to_owned(),
+                Some(parts::CORRECT_CLIENT.to_owned()),
+            ),
             _ => (format!("No verdict: the server on {node} crashed"), text.to_owned(), None),
         };
         let log =
@@ -377,7 +378,10 @@ fn unknown(record: &Record<'_>) -> Explanation {
     };
     let first_clients = ClientsSeen::of(record.log).and_then(|seen| seen.served_after_shedding);
     let fewer_clients = first_clients.map(|count| format!("Run again with --concurrency {count}"));
-    let (title, next) = match checker {
+    // Malformed answers also make the final reads fail, and are then the cause.
+    let has_malformed_answers = results.checker("clients").is_some_and(|it| it.verdict == Verdict::Unknown);
+    let cause = if checker == Some("run") && has_malformed_answers { Some("clients") } else { checker };
+    let (title, next) = match cause {
         Some("servers") => {
             return plain(Outcome::Unknown, "No verdict: a server crashed", text, None)
                 .reading(LogStep::default());

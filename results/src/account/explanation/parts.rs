@@ -10,11 +10,14 @@ use crate::account::log_step::LogStep;
 use crate::evidence::claims::unseen::last_healing;
 use crate::evidence::ledger::entries::Seen;
 use crate::judgement::rules::recovery::{FAILING_LOGIN, Unrecovered, beside_clients};
-use crate::record::nemesis::events::FromValue;
+use crate::record::nemesis::Crash;
+use crate::record::nemesis::events::{FromValue, phase};
 use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
 use crate::record::recovery_wait::PartSeen;
 use crate::text::words::{clean, distinct, list, moment, sentence};
 
+pub(super) const CORRECT_CLIENT: &str =
+    "Correct the library or the client; nodes/*/client.log has the whole error";
 const MORE_TIME: &str = "If it only needs more time, raise --recovery-limit";
 const UNTESTED_LENGTH: &str = "The run has not tested whether its own load made the list too long to read. If the \
                                reads also fail with --faults none, that is the cause.";
@@ -60,7 +63,7 @@ pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Exp
             ..general
         };
     }
-    let Some(unrecovered) = Unrecovered::of(record.log) else { return general };
+    let Some(unrecovered) = Unrecovered::of(record.log) else { return name_crashing_client(record, general) };
     let since = match &unrecovered {
         Unrecovered::Part(part) => {
             failing_since(record, Some(part)).unwrap_or_else(|| last_healing(record.log))
@@ -102,6 +105,20 @@ pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Exp
             ));
         }
     }
+    explanation
+}
+
+/// Clients that still crash after healing say nothing about the servers, so a longer wait would not help.
+fn name_crashing_client(record: &Record<'_>, general: Explanation) -> Explanation {
+    let Some(healed) = record.log.start_of(phase::RECOVERY) else { return general };
+    let is_late = |crash: &Crash| crash.is_of_client() && crash.excuse.is_none() && crash.time >= healed;
+    // A server that did not restart may be why the client crashes.
+    if general.node.is_some() || !record.log.crashes.iter().any(is_late) {
+        return general;
+    }
+    let title = "The client program did not recover: it keeps crashing".to_owned();
+    let mut explanation = Explanation { title, ..general };
+    explanation.advise(CORRECT_CLIENT);
     explanation
 }
 

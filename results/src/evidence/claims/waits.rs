@@ -181,7 +181,7 @@ impl Exhausted {
             }
             Exhausted::Listing => {
                 "changes work, so those reads are broken, or the load has made the list too long for a gateway; \
-                 run it with `--faults none` to see which, and if they fail then too, lower --rate"
+                 if they fail in a run with `--faults none`, no fault has broken them, so lower --rate"
             }
         }
     }
