@@ -18,6 +18,8 @@ use crate::clients::web::{HttpRequest, HttpResponse, WebConnection, split_url};
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
 /// The share of the timeout of operations that a status may take. By default, that gives [`RESPONSE_TIMEOUT`].
 const STATUS_SHARE_PERCENT: u32 = 40;
+/// One status that hangs must not use up the wait for a server's start.
+const MAX_STATUS_TIMEOUT: Duration = Duration::from_secs(4);
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The default timeout for a readiness command. It is long because some commands start a JVM.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -368,8 +370,9 @@ pub async fn with_status_timeout<T, E: ToString>(
 ) -> Result<T, String> {
     // Over a route, a login may hash its password at a pooler and at its server.
     let least = if crate::io::route::installed().is_some() { LOGIN_TIMEOUT } else { RESPONSE_TIMEOUT };
-    let limit = least.max(op_timeout / 100 * STATUS_SHARE_PERCENT);
-    within(limit, ", which a longer --op-timeout raises", status).await
+    let limit = (op_timeout / 100 * STATUS_SHARE_PERCENT).clamp(least, MAX_STATUS_TIMEOUT);
+    let remedy = if limit < MAX_STATUS_TIMEOUT { ", which a longer --op-timeout raises" } else { "" };
+    within(limit, remedy, status).await
 }
 
 async fn within<T, E: ToString>(
@@ -458,6 +461,9 @@ mod tests {
         let error = with_status_timeout(Duration::from_secs(2), status()).await.unwrap_err();
         assert_eq!(error, "no response within 800 ms, which a longer --op-timeout raises");
         assert_eq!(with_status_timeout(Duration::from_secs(5), status()).await, Ok(()));
+        let silent =
+            with_status_timeout(Duration::from_secs(60), std::future::pending::<Result<(), String>>());
+        assert_eq!(silent.await.unwrap_err(), "no response within 4000 ms");
     }
 
     #[test]
