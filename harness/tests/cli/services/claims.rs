@@ -170,6 +170,14 @@ fn live_a_client_program_may_exit_on_a_lost_connection_but_must_not_crash() {
 }
 
 #[test]
+fn live_a_client_program_that_keeps_crashing_is_named_in_place_of_the_server() {
+    let Some((_dir, ended)) = library("crashes-for-ever", SHORT_LIMIT) else { return };
+    let ended = ended.with_code(3);
+    assert_says(&ended, "The client program did not recover: it keeps crashing");
+    assert_says(&ended, "Correct the library or the client");
+}
+
+#[test]
 fn live_the_steady_client_has_library_objects_of_its_own() {
     let Some((dir, ended)) = library("none", "--max-outage 1m") else { return };
     let _ = ended.with_code(0);

@@ -4,10 +4,13 @@ import os
 import socket
 import threading
 import traceback
+from pathlib import Path
 
 import stormglass
 
 FLAW = os.environ["FLAW"]
+# It outlasts the process.
+LOSS_MARK = Path(__file__).with_name("has-lost")
 has_lost = False
 # Two tracebacks must not mix.
 ending = threading.Lock()
@@ -27,6 +30,8 @@ class Client(stormglass.Client):
 
     def _ask(self, command):
         global has_lost
+        if LOSS_MARK.exists():
+            end(TypeError("the saved state has no socket"))
         try:
             with socket.create_connection((self.host, self.port), self.timeout) as connection:
                 connection.sendall(f"{command}\r\nQUIT\r\n".encode())
@@ -37,6 +42,8 @@ class Client(stormglass.Client):
             is_first, has_lost = not has_lost, True
             if FLAW == "crashes":
                 end(TypeError("the link has no socket"))
+            if FLAW == "crashes-for-ever":
+                LOSS_MARK.touch()
             if FLAW == "exits":
                 end(error)
             if FLAW == "forgets" and is_first:
