@@ -73,6 +73,16 @@ fn assert_no_accusation(mode: &str, read: &str, write: &str) {
 }
 
 #[test]
+fn live_a_pass_of_a_server_without_roles_says_that_new_connections_were_not_tested() {
+    let dir = TestDir::new();
+    let Some(target) = target(&dir, "", "") else { return };
+    let load = "-f pause -t 3s --fault-interval 1s -r 50 -c 2 --seed 1 --op-timeout 1m --json";
+    let results = finish(dir.run(&format!("{target} {load}"))).without_violation().json();
+    let reason = results["recovery"]["reason"].as_str().unwrap();
+    assert!(reason.ends_with("new connections were not tested"), "{reason}");
+}
+
+#[test]
 fn live_a_cut_body_is_not_an_empty_register() {
     assert_no_accusation("cuts", ", value = 'text | trim | int'", "");
     assert_no_accusation("cuts", "", "");

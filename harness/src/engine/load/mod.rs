@@ -308,6 +308,10 @@ impl Load {
         generator.update(id, &event);
         let is_renewed = self.renewal.is_due(thread, &event) || self.close_if_further(thread);
         self.generations[thread as usize] += u32::from(is_renewed);
+        if self.renewal.is_constant() {
+            // A server that limits its connections would count this one when the next one arrives.
+            self.calls[thread as usize] = self.workers.spawn(thread);
+        }
         // After an `info`, the operation may still take effect, so the thread continues as a new process.
         if is_renewed || event.event_type == EventType::Info {
             self.replace_process(thread)?;

@@ -40,8 +40,11 @@ impl Renewal {
     pub(in crate::engine) fn constant(plan: &Plan) -> Option<Self> {
         let is_own = plan.has_own_code() && !plan.backend.kind().capabilities().is_shared();
         let is_stateless = !needs_session(plan) && plan.scenarios.is_none() && !plan.workload.takes_turns();
-        (is_own && is_stateless && plan.may_connect_further())
-            .then(|| Renewal { connections: Vec::new(), is_constant: true })
+        (is_own && is_stateless && plan.may_connect_further()).then(Renewal::at_each_operation)
+    }
+
+    pub(super) fn at_each_operation() -> Self {
+        Renewal { connections: Vec::new(), is_constant: true }
     }
 
     /// Returns the clients of running servers that connect anew throughout a run.
@@ -54,6 +57,10 @@ impl Renewal {
         let fronts = Some(plan.fronts.len()).filter(|count| *count < plan.concurrency as usize);
         let connections = vec![Connection::default(); usual.max(fronts.unwrap_or(0))];
         Renewal { connections, is_constant: false }
+    }
+
+    pub(super) fn is_constant(&self) -> bool {
+        self.is_constant
     }
 
     pub(in crate::engine) fn clients(&self) -> Vec<u32> {

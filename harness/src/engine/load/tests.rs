@@ -157,3 +157,49 @@ fn interrupt_ends_the_load_after_outstanding_operations() {
     let last = history.events().last().expect("events").time;
     assert!(last < LOAD_NS, "the load went on for {last} ns");
 }
+
+/// Opens clients that each hold a place at a server until they are dropped.
+struct CountedClients {
+    store: MemoryKv,
+    places: Arc<tokio::sync::Semaphore>,
+}
+
+struct Counted {
+    client: Box<dyn Client>,
+    _place: tokio::sync::OwnedSemaphorePermit,
+}
+
+#[async_trait]
+impl Client for Counted {
+    async fn invoke(&mut self, op: &Op) -> Outcome {
+        self.client.invoke(op).await
+    }
+}
+
+#[async_trait]
+impl OpenClient for CountedClients {
+    async fn open(&self, _: usize, _: Process) -> Result<Box<dyn Client>, String> {
+        let place = Arc::clone(&self.places).acquire_owned().await.unwrap();
+        Ok(Box::new(Counted { client: Box::new(self.store.client()), _place: place }))
+    }
+}
+
+#[test]
+fn a_connection_for_one_operation_leaves_its_place_to_the_next() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("history.jsonl");
+    let recorder = Arc::new(Recorder::create(&path).unwrap());
+    let workload_options = WorkloadOptions { concurrency: CLIENTS, nodes: 1, compare_and_set: false };
+    let mut generator = workloads::register::Register::default().generator(&workload_options).limit(20);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    LocalSet::new().block_on(&runtime, async {
+        let options = LoadOptions { concurrency: CLIENTS, nodes: vec!["n1".into()], op_timeout: LIMIT };
+        let places = Arc::new(tokio::sync::Semaphore::new(1));
+        let opener = Arc::new(CountedClients { store: MemoryKv::new(), places });
+        let mut load = Load::start(options, Arc::clone(&recorder), opener, ChaCha8Rng::seed_from_u64(1));
+        load.renewal = Renewal::at_each_operation();
+        load.run(&mut generator, None, &Interrupt::default()).await.expect("the harness does not fail");
+    });
+    recorder.close().unwrap();
+    assert_eq!(read(&path).operations().filter(|op| op.status() == OpStatus::Ok).count(), 20);
+}

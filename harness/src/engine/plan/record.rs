@@ -67,8 +67,7 @@ impl Plan {
             claims_optional_roles: self.claims_optional_roles,
             may_read_pages: self.workload.name() == "set"
                 && !self.backend.kind().has_virtual_time()
-                && (self.has_client_program()
-                    || self.target.capabilities().own_requests.is_some_and(|it| it.has_http_rules())),
+                && (self.has_client_program() || self.has_http_client()),
             built_in_clients: !self.limits.is_empty() && !self.has_client_program(),
             log_rules: Some(self.log_rules.clone()).filter(|rules| *rules != LogRules::default()),
             ..StoredPlan::default()

@@ -207,6 +207,10 @@ impl Plan {
         self.has_client_program() || self.target.roles().iter().any(|role| role.is_own)
     }
 
+    pub(crate) fn has_http_client(&self) -> bool {
+        self.target.capabilities().own_requests.is_some_and(|it| it.has_http_rules())
+    }
+
     pub(crate) fn has_client_program(&self) -> bool {
         self.client.is_some() || self.target.about().has_client_program
     }

@@ -17,6 +17,7 @@ use crate::engine::load::{Load, LoadError, Renewal};
 
 /// A closed connection keeps its port for a minute. At this pace, they take less than half of the ports.
 const BETWEEN_CONNECTIONS: Duration = Duration::from_millis(5);
+const AFTER_CLOSING: Duration = Duration::from_millis(50);
 
 struct Parts<'a> {
     phase: &'a RecoveryPhase<'a>,
@@ -70,6 +71,9 @@ impl Inquiry for Parts<'_> {
             PartsNeed::NewConnections { count, until } => {
                 load.renewal = Renewal::constant(plan).unwrap_or_default();
                 load.replace_clients()?;
+                load.close_clients();
+                // A server that limits its connections must first notice that they are gone.
+                tokio::time::sleep(AFTER_CLOSING).await;
                 self.connects_anew = true;
                 self.requests.doubt_again();
                 let limit = Duration::from_nanos(until.saturating_sub(recorder.now()));
@@ -110,7 +114,9 @@ impl RecoveryPhase<'_> {
         let HealedRun { plan, runner, recorder, .. } = self.run;
         let doubts_reads = plan.has_own_code() && RareRead::of(plan).is_some();
         let doubts_connections = Renewal::constant(plan).is_some();
-        seen.has_kept_connections = plan.has_own_code() && !doubts_connections;
+        // An HTTP server without roles can have several processes behind its port too.
+        let may_hide_processes = plan.has_own_code() || plan.has_http_client();
+        seen.has_kept_connections = may_hide_processes && !doubts_connections;
         let questions = Questions {
             exempt,
             rate: plan.rate,
