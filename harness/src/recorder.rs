@@ -198,6 +198,14 @@ impl Recorder {
         self.shared.lock().ledger.as_ref().map(read)
     }
 
+    /// Tells the ledger that each request has a connection of its own from now on.
+    pub(crate) fn count_new_connections(&self) {
+        let now = self.now();
+        if let Some(ledger) = &mut self.shared.lock().ledger {
+            ledger.connect_anew(now);
+        }
+    }
+
     /// Returns a hash of the client events of a simulation.
     pub(crate) fn digest(&self) -> u64 {
         self.shared.lock().digest.finish()

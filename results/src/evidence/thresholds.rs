@@ -111,6 +111,8 @@ pub mod asking {
     pub(crate) const SLOW_BATCHES: [u64; 3] = [4, 10, 26];
     /// Below this rate, they would take too long.
     pub(crate) const MIN_SLOW_RATE: f64 = 2.0;
+    /// So many slow new connections rule out that a twentieth fails. More would take too long.
+    pub(crate) const MAX_SLOW_CONNECTIONS: f64 = 150.0;
 }
 
 /// Whether the clients are served again.

@@ -55,7 +55,7 @@ impl Payload for RecoveryEvent {
 #[serde(rename_all = "kebab-case")]
 pub enum Sought {
     /// Answers to the clients.
-    Clients(ClientsSeen),
+    Clients(Box<ClientsSeen>),
     /// Nodes that are ready and stay up. This says what one lacked at the end.
     Nodes(Option<String>),
     /// A cluster that forms after a fault at a server's first start. This says what it lacked.
@@ -124,6 +124,12 @@ pub struct ClientsSeen {
     /// Whether the user's service was asked only on the connections that its clients had.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_kept_connections: bool,
+    /// What its test on new connections has left open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub connection_doubt: Option<ConnectionDoubt>,
+    /// The nodes of all unserved clients, if those nodes behave like standbys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub standbys: Vec<String>,
     /// A lower rate, at which every request was answered afterwards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served_at_rate: Option<f64>,
@@ -140,10 +146,28 @@ pub struct ClientsSeen {
 impl ClientsSeen {
     pub(crate) fn of(log: &NemesisLog) -> Option<Self> {
         log.marks_of::<Recovery>().find_map(|mark| match RecoveryWait::of(mark)?.awaited {
-            Sought::Clients(seen) => Some(seen),
+            Sought::Clients(seen) => Some(*seen),
             _ => None,
         })
     }
+
+    /// Returns from when on the failures are due to the run's own test of new connections, if they are.
+    pub(crate) fn provoked_since(&self) -> Option<u64> {
+        let is_limited = matches!(self.connection_doubt, Some(ConnectionDoubt::ServedAt(_)));
+        self.counted.as_ref().map(|counted| counted.until).filter(|_| is_limited)
+    }
+}
+
+/// What the requests on new connections cannot show.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ConnectionDoubt {
+    /// Requests failed after the service was back, and then no longer. A balancer may since avoid their process.
+    Relapsed,
+    /// The service turned quick ones away, and served so many a second. The counts end before the quick ones.
+    ServedAt(f64),
+    /// They failed, after the kept ones had passed, and no answer rules out a limit on connections.
+    MayBeLimited,
 }
 
 /// What a load can use up without any fault.
@@ -163,6 +187,9 @@ pub enum Exhausted {
 pub struct Counted {
     /// They cover the events up to this time, in ns since the start of the run.
     pub until: u64,
+    /// From this time on, each request had a connection of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connects_anew_since: Option<u64>,
     /// The nodes whose clients need not be served.
     pub exempt: Vec<String>,
     /// How the clients were spread.
@@ -233,6 +260,9 @@ pub struct PartSeen {
     /// Whether it counts new connections, and not requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_new_connections: bool,
+    /// Whether it has only the last requests of the recovery, each of which had a new connection.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_own_connections: bool,
     /// Whether its latest failures are timeouts among answers that are slow too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_slow: bool,

@@ -59,7 +59,8 @@ pub(crate) async fn within<T>(
 }
 
 pub(crate) fn exceeded(server: &str, limit: Duration) -> ClientError {
-    ClientError::unsent(format!("cannot connect to {server} within {} ms", limit.as_millis()))
+    let reason = format!("cannot connect to {server} within {} ms", limit.as_millis());
+    ClientError::unsent(reason).with_code(model::answer::CONNECT_TIMEOUT)
 }
 
 struct Limited {

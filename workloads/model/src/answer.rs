@@ -6,6 +6,8 @@ use checkers::{Extra, Value};
 pub const MISTAKE: &str = "client mistake: ";
 /// The code of a response that has a status of success, and lacks what the target file takes from it.
 pub const UNFIT: &str = "unfit-answer";
+/// The code of a request that was not sent, because no connection opened within the connect timeout.
+pub const CONNECT_TIMEOUT: &str = "connect-timeout";
 /// The field of a completion with the protocol's code for its error, such as `503`, `READONLY` or `40001`.
 const CODE: &str = "code";
 /// The field of a completion with the SQL that its client has sent.
@@ -66,7 +68,12 @@ impl OpError {
 
 /// Returns the protocol's code among the fields of a completion.
 pub fn code(fields: &Extra) -> Option<&str> {
-    fields.other.get(CODE)?.as_str()
+    fields.other.get(CODE)?.as_str().filter(|code| *code != CONNECT_TIMEOUT)
+}
+
+/// Returns whether the client gave up before its connection had opened.
+pub fn is_connect_timeout(fields: &Extra) -> bool {
+    fields.other.get(CODE).and_then(Value::as_str) == Some(CONNECT_TIMEOUT)
 }
 
 /// Adds statements, if there are any, to the fields of a completion.

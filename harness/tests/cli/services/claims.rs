@@ -75,6 +75,48 @@ fn live_a_broken_process_is_found_although_the_clients_have_left_it_for_its_peer
     }
 }
 
+/// Runs a single API node. Without `--min-operations`, requests that hang do not lengthen the load.
+fn single_api(flaw: &str, flags: &str) -> Option<(TestDir, Ended)> {
+    let dir = project("db-1")?;
+    dir.file("target.toml", &TARGET.replace("count = 2", ""));
+    let load = format!("--schedule kill.json -r 100 -c 2 {SHORT_LIMIT}");
+    let ended = run(&dir, &format!("target.toml --opt flaw={flaw} {load} {flags}"));
+    Some((dir, ended))
+}
+
+#[test]
+fn live_a_process_that_hangs_is_found_with_two_clients_and_also_by_check() {
+    let Some((dir, ended)) = single_api("process-hangs", "-t 4s") else { return };
+    assert_says(&ended.with_code(3), "before the faults");
+    let _ = super::execute(&dir, "check runs/latest").with_code(3);
+}
+
+#[test]
+fn live_a_service_that_limits_new_connections_passes_also_in_check() {
+    let Some((dir, ended)) = single_api("connection-rate", "-t 4s --op-timeout 10s") else { return };
+    assert_says(&ended.with_code(0), "quick new connections failed");
+    let _ = super::execute(&dir, "check runs/latest").with_code(0);
+}
+
+#[test]
+fn live_connections_that_time_out_come_with_a_doubt_about_their_timeout() {
+    let Some((_dir, ended)) = single_api("deaf", "-t 7s") else { return };
+    assert_says(&ended.with_code(3), "has not tested whether the servers are only slow to accept");
+}
+
+#[test]
+fn live_a_standby_that_declines_reads_too_is_not_accused_and_passes_with_the_remedy() {
+    let Some((dir, ended)) = api("closed-standby", SHORT_LIMIT) else { return };
+    let ended = ended.with_code(2);
+    assert_says(&ended, "api-1 declined every request");
+    assert_says(&ended, "anywhere = true");
+
+    let target = TARGET.replace("fail = [503]", "elsewhere = [503]");
+    let target = target.replace("value = \"json\"", "value = \"json\", elsewhere = [503]");
+    dir.file("target.toml", &format!("{target}anywhere = true"));
+    let _ = run(&dir, &format!("target.toml --opt flaw=closed-standby {LOAD}")).with_code(0);
+}
+
 #[test]
 fn live_a_pool_that_stays_half_broken_has_not_recovered() {
     let Some((_dir, ended)) = api("pool", SHORT_LIMIT) else { return };

@@ -32,12 +32,12 @@ def ask(command):
     return [int(line) for line in lines if line.isdigit()]
 
 
-def is_over_rate():
-    """Lets ten requests a second through, in bursts of five."""
+def is_over_rate(interval=0.1, burst=5):
+    """Lets one request through in each interval, and a burst after a pause."""
     global allowed_at
     if allowed_at > time.monotonic():
         return True
-    allowed_at = max(allowed_at, time.monotonic() - 0.5) + 0.1
+    allowed_at = max(allowed_at, time.monotonic() - burst * interval) + interval
     return False
 
 
@@ -51,6 +51,8 @@ def refuses(is_change):
         return number % 10 == 9
     if FLAW == "standby":
         return is_change and (NODE == "api-1") == has_lost_db
+    if FLAW == "closed-standby":
+        return (NODE == "api-1") == has_lost_db
     flaws = {"one-node": is_change and NODE == "api-2", "pool": number % 2 == 0}
     flaws["all-reads"] = not is_change
     flaws["reads"] = not is_change and next(reads) % 4 > 0
@@ -64,7 +66,7 @@ def refuses(is_change):
 
 
 class Handler(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1" if FLAW.startswith("process") else "HTTP/1.0"
+    protocol_version = "HTTP/1.1" if FLAW.startswith("process") or FLAW == "connection-rate" else "HTTP/1.0"
 
     def setup(self):
         super().setup()
@@ -97,6 +99,8 @@ class Handler(BaseHTTPRequestHandler):
             return self.reply(429)
         if FLAW == "full" and is_change and next(requests) >= 60:
             return self.reply(507)
+        if self.is_fragile and has_lost_db and FLAW == "process-hangs":
+            time.sleep(600)
         if self.is_fragile and has_lost_db and not (is_change and FLAW == "process-reads"):
             return self.reply(500, Connection="close")
         try:
@@ -113,4 +117,13 @@ class Handler(BaseHTTPRequestHandler):
         self.answer(f"SADD orders {self.path[1:]}", is_change=True)
 
 
-ThreadingHTTPServer((HOST, 8000), Handler).serve_forever()
+class Server(ThreadingHTTPServer):
+    request_queue_size = 1 if FLAW == "deaf" else 5
+
+    def verify_request(self, request, client_address):
+        if FLAW == "deaf" and has_lost_db:
+            time.sleep(600)
+        return not (FLAW == "connection-rate" and is_over_rate(interval=0.25, burst=10))
+
+
+Server((HOST, 8000), Handler).serve_forever()

@@ -214,6 +214,7 @@ fn failed_upgrade(record: &Record<'_>, upgrade: &FailedUpgradeEvent) -> Explanat
 pub(super) fn not_recovered(record: &Record<'_>) -> Explanation {
     let mut general = still_unavailable(record);
     general.notes.extend(note_on_long_wait(record));
+    general.notes.extend(parts::notes_on_connections(record));
     match record.log.first() {
         Some(part) => parts::name_stuck(record, &part, general),
         None => parts::name_unrecovered(record, general),
@@ -376,8 +377,10 @@ fn unknown(record: &Record<'_>) -> Explanation {
         (true, false) => "Remove the unavailable fault from --faults, or follow `stormglass doctor`",
         (false, _) => other_links.as_deref().unwrap_or(MORE_LOAD),
     };
-    let first_clients = ClientsSeen::of(record.log).and_then(|seen| seen.served_after_shedding);
-    let fewer_clients = first_clients.map(|count| format!("Run again with --concurrency {count}"));
+    let seen = ClientsSeen::of(record.log).unwrap_or_default();
+    let has_standbys = !seen.standbys.is_empty() && results.recovery.recovered.is_none();
+    let fewer_clients =
+        seen.served_after_shedding.map(|count| format!("Run again with --concurrency {count}"));
     // Malformed answers also make the final reads fail, and are then the cause.
     let has_malformed_answers = results.checker("clients").is_some_and(|it| it.verdict == Verdict::Unknown);
     let cause = if checker == Some("run") && has_malformed_answers { Some("clients") } else { checker };
@@ -408,6 +411,10 @@ fn unknown(record: &Record<'_>) -> Explanation {
         Some("run") if fewer_clients.is_some() => {
             ("No verdict: the system shed load", fewer_clients.as_deref())
         }
+        Some("run") if has_standbys => (
+            "No verdict: a node may be a standby",
+            Some("Set `anywhere = true` in `[client]`, and list the standby's status under `elsewhere`"),
+        ),
         Some("run") => (
             "No verdict: the test was incomplete",
             Some(if lacks_fault { more_load } else { "Look at the coverage and the errors, and run again" }),

@@ -7,13 +7,14 @@ use super::faults::Faults;
 use super::onset::failing_since;
 use super::record::Record;
 use crate::account::log_step::LogStep;
+use crate::evidence::answers::is_served;
 use crate::evidence::claims::unseen::last_healing;
 use crate::evidence::ledger::entries::Seen;
 use crate::judgement::rules::recovery::{FAILING_LOGIN, Unrecovered, beside_clients};
 use crate::record::nemesis::Crash;
 use crate::record::nemesis::events::{FromValue, phase};
 use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
-use crate::record::recovery_wait::PartSeen;
+use crate::record::recovery_wait::{ClientsSeen, ConnectionDoubt, PartSeen};
 use crate::text::words::{clean, distinct, list, moment, sentence};
 
 pub(super) const CORRECT_CLIENT: &str =
@@ -21,6 +22,11 @@ pub(super) const CORRECT_CLIENT: &str =
 const MORE_TIME: &str = "If it only needs more time, raise --recovery-limit";
 const UNTESTED_LENGTH: &str = "The run has not tested whether its own load made the list too long to read. If the \
                                reads also fail with --faults none, that is the cause.";
+const UNTESTED_LIMIT: &str = "The failures began when the run gave each request a new connection. It has not tested \
+                              whether the service limits connections on purpose; run with --faults none to see that.";
+const UNTESTED_PATIENCE: &str = "Most failed requests got no connection in time. The run has not tested whether the \
+                                 servers are only slow to accept one; on a busy machine, raise --connect-timeout and \
+                                 --op-timeout.";
 
 /// Puts the part into an explanation of a system that has not recovered.
 pub(super) fn name_stuck(record: &Record<'_>, event: &StuckPartEvent, general: Explanation) -> Explanation {
@@ -111,15 +117,32 @@ pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Exp
 /// Clients that still crash after healing say nothing about the servers, so a longer wait would not help.
 fn name_crashing_client(record: &Record<'_>, general: Explanation) -> Explanation {
     let Some(healed) = record.log.start_of(phase::RECOVERY) else { return general };
-    let is_late = |crash: &Crash| crash.is_of_client() && crash.excuse.is_none() && crash.time >= healed;
+    let is_late = |crash: &&Crash| crash.is_of_client() && crash.excuse.is_none() && crash.time >= healed;
+    let keeps_crashing = record.log.crashes.iter().filter(is_late).count() > 1;
     // A server that did not restart may be why the client crashes.
-    if general.node.is_some() || !record.log.crashes.iter().any(is_late) {
+    if general.node.is_some() || !keeps_crashing {
         return general;
     }
     let title = "The client program did not recover: it keeps crashing".to_owned();
     let mut explanation = Explanation { title, ..general };
     explanation.advise(CORRECT_CLIENT);
     explanation
+}
+
+/// Names the harmless causes that would leave the same failures of connections.
+pub(super) fn notes_on_connections(record: &Record<'_>) -> impl Iterator<Item = String> {
+    let doubt = ClientsSeen::of(record.log).and_then(|seen| seen.connection_doubt);
+    let limit = (doubt == Some(ConnectionDoubt::MayBeLimited)).then_some(UNTESTED_LIMIT);
+    let patience = are_most_failures_connect_timeouts(record).then_some(UNTESTED_PATIENCE);
+    limit.into_iter().chain(patience).map(str::to_owned)
+}
+
+fn are_most_failures_connect_timeouts(record: &Record<'_>) -> bool {
+    let Some(healed) = record.log.start_of(phase::RECOVERY) else { return false };
+    let completions = record.history.operations().filter_map(|it| it.completion_event());
+    let failures = Vec::from_iter(completions.filter(|it| it.time >= healed && !is_served(it)));
+    let timeouts = failures.iter().filter(|it| it.extra.is_some_and(model::answer::is_connect_timeout));
+    2 * timeouts.count() > failures.len()
 }
 
 /// A limit on the length of a list, first met during a fault, leaves the same history as reads that the fault broke.

@@ -4,14 +4,15 @@
 
 use std::time::Duration;
 
-use super::parts::{self, Demands};
+use super::parts::Demands;
+use super::slow_connections::{SlowConnections, Step};
 use crate::evidence::ledger::Ledger;
 use crate::evidence::thresholds::asking::{
     MAX_EXTENSIONS, MAX_ROUNDS, MAX_TIME_FOR_THEM, MIN_REQUESTS, MIN_SLOW_RATE, PAST_THE_LIMIT, SLOW_BATCHES,
     STREAK_DIVISOR,
 };
 use crate::evidence::thresholds::shares::{FULL_STREAK, STREAK_OF_SUSPECT};
-use crate::record::recovery_wait::{ClientsSeen, Counted};
+use crate::record::recovery_wait::{ClientsSeen, ConnectionDoubt, Counted};
 
 /// What a run wants to know about its parts.
 #[derive(Clone, Copy)]
@@ -71,6 +72,9 @@ enum Stage {
     Assertions,
     /// A part whose requests hang may have had too few.
     Extensions(u32),
+    /// The counts are taken, and new connections may be why they are bad.
+    Connections,
+    ConnectingSlowly(SlowConnections),
     Overload,
     /// So many batches were sent at this rate.
     Slowly(usize, f64),
@@ -84,7 +88,8 @@ pub struct Asking<'a> {
     end: u64,
     stage: Stage,
     counted_at: u64,
-    has_connected_anew: bool,
+    /// What the parts had shown when the clients gave up their connections. It is a pass.
+    on_kept_connections: Option<ClientsSeen>,
 }
 
 impl<'a> Asking<'a> {
@@ -92,7 +97,7 @@ impl<'a> Asking<'a> {
     pub fn new(questions: Questions<'a>, limit: Duration, now: u64) -> Self {
         let limit = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX).saturating_add(PAST_THE_LIMIT);
         let end = now.saturating_add(limit);
-        Asking { questions, limit, end, stage: Stage::Rounds(0), counted_at: now, has_connected_anew: false }
+        Asking { questions, limit, end, stage: Stage::Rounds(0), counted_at: now, on_kept_connections: None }
     }
 
     /// Returns the next need, once the previous one is served. What the parts have shown goes into `seen`.
@@ -107,7 +112,7 @@ impl<'a> Asking<'a> {
             Stage::Rounds(_)
                 if self.lacks_new_connections() && !ledger.is_open(Demands::Answer, exempt, now) =>
             {
-                (Stage::Rounds(1), Some(self.connect_anew(now)))
+                (Stage::Rounds(1), Some(self.connect_anew(ledger, now)))
             }
             Stage::Rounds(_) => (Stage::Assertions, None),
             Stage::Assertions => {
@@ -119,19 +124,30 @@ impl<'a> Asking<'a> {
             }
             // A part can be open until the limit, and still pass.
             Stage::Extensions(_) if self.lacks_new_connections() && self.would_pass(ledger, now) => {
-                (Stage::Rounds(1), Some(self.connect_anew(now)))
+                (Stage::Rounds(1), Some(self.connect_anew(ledger, now)))
             }
             Stage::Extensions(_) => {
                 self.counted_at = now;
-                ledger.conclude(exempt, now, seen);
-                seen.counted =
-                    Some(Counted { until: now, exempt: exempt.to_vec(), layout: ledger.layout().clone() });
+                seen.take_counts(self.count(ledger, now));
                 seen.served_at_rate = None;
+                seen.connection_doubt = None;
                 (
-                    Stage::Overload,
+                    Stage::Connections,
                     Some(PartsNeed::OpenCalls { timed_out_by: now.saturating_sub(self.limit / 2) }),
                 )
             }
+            Stage::Connections => (self.doubt_connections(ledger, now, seen), None),
+            Stage::ConnectingSlowly(mut test) => match test.next(ledger, exempt, now) {
+                Step::Send { count, rate } => {
+                    (Stage::ConnectingSlowly(test), Some(PartsNeed::SlowRequests { count, rate }))
+                }
+                Step::Served(rate) => {
+                    seen.take_counts(self.on_kept_connections.clone().unwrap_or_default());
+                    seen.connection_doubt = Some(ConnectionDoubt::ServedAt(rate));
+                    (Stage::Over, None)
+                }
+                Step::Failed => (Stage::Over, None),
+            },
             Stage::Overload => {
                 let share = ledger.share_under_overload(exempt, self.counted_at).unwrap_or(0.0);
                 let half_of_served = |rate: f64| (share * rate / 2.0).floor();
@@ -157,26 +173,61 @@ impl<'a> Asking<'a> {
     }
 
     fn lacks_new_connections(&self) -> bool {
-        self.questions.doubts_connections && !self.has_connected_anew
+        self.questions.doubts_connections && self.on_kept_connections.is_none()
     }
 
     /// This comes last, because it would erase a flaw that belongs to a kept connection.
-    fn connect_anew(&mut self, now: u64) -> PartsNeed {
-        self.has_connected_anew = true;
+    fn connect_anew(&mut self, ledger: &Ledger, now: u64) -> PartsNeed {
+        self.on_kept_connections = Some(self.count(ledger, now));
         self.end = now.saturating_add(self.limit);
         let least = Duration::from_secs_f64(MAX_TIME_FOR_THEM).as_nanos() as u64;
         let until = now.saturating_add(self.questions.time_for_streak().max(least));
         PartsNeed::NewConnections { count: FULL_STREAK, until }
     }
 
-    fn would_pass(&self, ledger: &Ledger, now: u64) -> bool {
-        let mut seen = ClientsSeen::default();
+    /// Notes what the new connections leave open, and returns the stage that follows from it.
+    fn doubt_connections(&self, ledger: &Ledger, now: u64, seen: &mut ClientsSeen) -> Stage {
+        let exempt = self.questions.exempt;
+        if self.on_kept_connections.is_none() {
+            return Stage::Overload;
+        }
+        if seen.worst_part().is_none() {
+            seen.connection_doubt = ledger.has_relapsed(exempt).then_some(ConnectionDoubt::Relapsed);
+            return Stage::Overload;
+        }
+        let Some(quick) = ledger.turned_away(exempt) else { return Stage::Overload };
+        seen.connection_doubt = Some(ConnectionDoubt::MayBeLimited);
+        let test = SlowConnections::after(&quick, now, now.saturating_add(self.limit));
+        test.map_or(Stage::Overload, Stage::ConnectingSlowly)
+    }
+
+    /// Returns what the parts show by now, and how a check can count them again.
+    fn count(&self, ledger: &Ledger, now: u64) -> ClientsSeen {
+        let counted = Counted {
+            until: now,
+            connects_anew_since: ledger.connects_anew_since(),
+            exempt: self.questions.exempt.to_vec(),
+            layout: ledger.layout().clone(),
+        };
+        let mut seen = ClientsSeen { counted: Some(counted), ..ClientsSeen::default() };
         ledger.conclude(self.questions.exempt, now, &mut seen);
-        parts::worst(seen.parts.as_deref().unwrap_or_default()).is_none()
+        seen
+    }
+
+    fn would_pass(&self, ledger: &Ledger, now: u64) -> bool {
+        self.count(ledger, now).worst_part().is_none()
     }
 
     fn needs_round(&self, done: u32, ledger: &Ledger, now: u64) -> bool {
         done < MAX_ROUNDS && now < self.end && self.questions.are_open(ledger, now)
+    }
+}
+
+impl ClientsSeen {
+    fn take_counts(&mut self, other: ClientsSeen) {
+        self.parts = other.parts;
+        self.counted = other.counted;
+        self.least_percent = other.least_percent;
     }
 }
 

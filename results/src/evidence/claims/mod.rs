@@ -5,6 +5,7 @@
 //! | `waits` | **start here**: what each kind of wait shows |
 //! | `parts` | whether each operation and address works as it did before the faults |
 //! | `asking` | the requests that a run sends until that is settled |
+//! | `slow_connections` | whether a service only limits its new connections |
 //! | `delivery` | whether a service has stopped delivering |
 //! | `calls` | the calls of a library that never returned |
 //! | `unseen` | the parts about which a run claims nothing, because it saw them neither work nor fail |
@@ -13,6 +14,7 @@ pub(crate) mod asking;
 pub(crate) mod calls;
 pub(crate) mod delivery;
 pub(crate) mod parts;
+mod slow_connections;
 pub(crate) mod unseen;
 mod waits;
 
@@ -42,7 +44,10 @@ pub fn counted_log(history: &History, plan: &StoredPlan) -> NemesisLog {
             Some((at, seconds, seen.counted.clone()?, seen))
         });
     if let Some((at, seconds, counted, mut seen)) = counted {
-        let ledger = Ledger::at(counted.until, history, &log, counted.layout);
+        let mut ledger = Ledger::at(counted.until, history, &log, counted.layout);
+        if let Some(time) = counted.connects_anew_since {
+            ledger.connect_anew(time);
+        }
         ledger.conclude(&counted.exempt, counted.until, &mut seen);
         RecoveryWait { seconds, awaited: Sought::Clients(seen) }.replace_in(&mut log.marks[at]);
     }

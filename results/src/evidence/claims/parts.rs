@@ -50,12 +50,21 @@ impl Ledger {
         // More requests would only fill a list further.
         let is_open =
             |part: &PartSeen| is_open(part) && !(part.is_outgrown && part.standing() != Standing::Shown);
-        now < self.assertions_stop_at() || self.parts(exempt, now).iter().any(is_open)
+        now < self.assertions_stop_at() || self.judged_parts(exempt, now).iter().any(is_open)
+    }
+
+    /// Adds the requests on new connections, unless another part fails. That one says more about the defect.
+    fn judged_parts(&self, exempt: &[String], now: u64) -> Vec<PartSeen> {
+        let mut parts = self.parts(exempt, now);
+        if worst(&parts).is_none() {
+            parts.extend(self.see_own_connections(exempt, now));
+        }
+        parts
     }
 
     /// Puts the parts whose recovery is not plain to see into `seen`, and what these counts could have shown.
     pub(super) fn conclude(&self, exempt: &[String], now: u64, seen: &mut ClientsSeen) {
-        let parts = self.parts(exempt, now);
+        let parts = self.judged_parts(exempt, now);
         seen.least_percent = parts.first().and_then(PartSeen::least_percent);
         seen.parts = Some(parts.into_iter().filter(|part| part.is_open(Demands::Answer)).collect());
     }
@@ -78,7 +87,7 @@ impl Ledger {
 
     /// Returns whether the verdict may depend on a part that has had too few requests, as one whose requests hang.
     pub(super) fn lacks_requests(&self, exempt: &[String], now: u64) -> bool {
-        let parts = self.parts(exempt, now);
+        let parts = self.judged_parts(exempt, now);
         let is_suspect = |part: &PartSeen| part.is_open(Demands::Answer) && part.is_suspect();
         let mut broken = parts.iter().filter(|part| part.standing() == Standing::Broken).peekable();
         match broken.peek() {
@@ -313,6 +322,7 @@ impl PartSeen {
     pub(crate) fn name(&self) -> String {
         let requests = match (&self.operation, self.changes) {
             _ if self.is_new_connections => "new connections".to_owned(),
+            _ if self.has_own_connections => "requests on new connections".to_owned(),
             (Some(f), _) => format!("`{}` requests", clean(f, MAX_NAME_BYTES)),
             (None, Some(true)) => "changes".to_owned(),
             (None, Some(false)) => "reads".to_owned(),

@@ -6,9 +6,10 @@ use crate::evidence::slots;
 use crate::record::check_results::Recovery;
 use crate::record::nemesis::NemesisLog;
 use crate::record::recovery_wait::{
-    ClientsSeen, DamagedServer, Exhausted, FailingAddress, RecoveryEvent, RecoveryWait, ServersDown, Sought,
-    Undelivered,
+    ClientsSeen, ConnectionDoubt, DamagedServer, Exhausted, FailingAddress, PartSeen, RecoveryEvent,
+    RecoveryWait, ServersDown, Sought, Undelivered,
 };
+use crate::text::words::list;
 
 impl RecoveryWait {
     /// Returns what the wait shows. `log` matters only if calls were still open.
@@ -81,9 +82,14 @@ impl ClientsSeen {
         is_broken && self.served_at_rate.is_none() || !calls::forgotten(&self.open_calls, log).is_empty()
     }
 
+    /// Returns the part that says most against a recovery.
+    pub(crate) fn worst_part(&self) -> Option<&PartSeen> {
+        parts::worst(self.parts.as_deref().unwrap_or_default())
+    }
+
     /// Returns whether the data of the load, and no fault, may be why requests still fail.
     pub(crate) fn is_overfilled(&self) -> bool {
-        let part = parts::worst(self.parts.as_deref().unwrap_or_default());
+        let part = self.worst_part();
         let is_full = self.exhausted.is_some_and(|it| it != Exhausted::RateLimit);
         part.is_some_and(|it| it.is_outgrown && it.standing() != Standing::Broken)
             || is_full && (part.is_some() || !self.are_served())
@@ -108,6 +114,14 @@ impl ClientsSeen {
             false if *unserved == 0 => {
                 (None, format!("{unasked} of {clients} clients had no operation to try"))
             }
+            false if !self.standbys.is_empty() && down.error.is_none() => {
+                let reason = format!(
+                    "{} declined every request while another node served, as a standby does. If that is intended, \
+                     the clients must try the other nodes",
+                    list(&self.standbys)
+                );
+                (None, reason)
+            }
             false if self.needs_one => (Some(false), "no client had an ok operation".to_owned()),
             false => {
                 let cause = down.error.as_ref().map(|error| format!(". {error}")).unwrap_or_default();
@@ -126,7 +140,7 @@ impl ClientsSeen {
             );
             return Some((None, reason));
         }
-        let part = parts::worst(self.parts.as_deref().unwrap_or_default());
+        let part = self.worst_part();
         let is_broken = part.is_some_and(|part| part.standing() == Standing::Broken);
         // The data of a damaged server may be missing for good.
         if is_broken && self.down.damaged.is_empty() {
@@ -154,6 +168,19 @@ impl ClientsSeen {
             return format!("{}; the clients of the other nodes were served again", self.down.describe());
         }
         let mut text = "every client was served".to_owned();
+        // No share of failures is ruled out then.
+        match self.connection_doubt {
+            Some(ConnectionDoubt::Relapsed) => {
+                return text
+                    + "; some requests failed, and it was not tested whether their process works again";
+            }
+            Some(ConnectionDoubt::ServedAt(rate)) => {
+                return format!(
+                    "{text}; quick new connections failed, so they were tested only at {rate} a second"
+                );
+            }
+            Some(ConnectionDoubt::MayBeLimited) | None => {}
+        }
         match (self.least_percent, waited.filter(|_| self.counted.is_some())) {
             (Some(percent), Some(seconds)) => {
                 text += &format!("; failures of {percent} % within {seconds:.1} s would have shown");
@@ -224,7 +251,7 @@ mod tests {
     #[test]
     fn a_pass_says_what_it_could_not_have_found() {
         let layout = ClientLayout { addresses: Vec::new(), clients: 1, op_timeout: 0 };
-        let counted = Some(Counted { until: 0, exempt: Vec::new(), layout });
+        let counted = Some(Counted { until: 0, connects_anew_since: None, exempt: Vec::new(), layout });
         let seen = ClientsSeen { counted, least_percent: Some(10), ..ClientsSeen::default() };
         assert_eq!(
             seen.success(Some(1.23)),

@@ -26,6 +26,8 @@ pub(super) struct Cell {
     pub(super) recent: VecDeque<Answer>,
     pub(super) first_sent: u64,
     pub(super) last_error: Option<String>,
+    /// The HTTP status of that error.
+    pub(super) last_status: Option<u16>,
     pub(super) streak_before_relapse: Option<u64>,
     /// When the last request was sent that failed although its address was serving again.
     pub(super) relapsed_at: u64,

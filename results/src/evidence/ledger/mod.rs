@@ -7,7 +7,7 @@
 //! | `entries` | **start here**: each request with its answer. Outages and latencies are read from these too |
 //! | `cell` | the answers of one operation at one address |
 //! | `parts` | the sums of those cells: the whole service, each operation, each address, and its reads and changes |
-//! | `silent_shards`, `new_connections` | the parts for which the others would cover in a sum |
+//! | `silent_shards`, `new_connections`, `own_connections` | the parts for which the others would cover in a sum |
 //! | `growth` | whether the load has filled a list until its reads time out |
 //! | `exhaustion` | whether the errors say that the load has used up a rate limit, or the space for its data |
 //! | `assertions` | whether the plain assertions have stopped failing |
@@ -18,6 +18,7 @@ pub(crate) mod entries;
 mod exhaustion;
 mod growth;
 mod new_connections;
+mod own_connections;
 mod parts;
 mod silent_shards;
 
@@ -45,6 +46,8 @@ use entries::{Entries, Entry, Seen};
 use exhaustion::Exhaustion;
 use growth::Growth;
 use new_connections::NewConnections;
+use own_connections::OwnConnections;
+pub(crate) use own_connections::TurnedAway;
 use silent_shards::SilentShards;
 
 const MAX_CELLS: usize = 1024;
@@ -59,6 +62,7 @@ pub struct Ledger {
     cells: BTreeMap<(Name, Side), Cell>,
     shards: SilentShards,
     new_connections: NewConnections,
+    own_connections: OwnConnections,
     /// The unmarked errors from before the first fault.
     usual: HashSet<Wording>,
     /// The errors of certain failures.
@@ -98,6 +102,7 @@ impl Ledger {
             cells: BTreeMap::new(),
             shards: SilentShards::default(),
             new_connections: NewConnections::default(),
+            own_connections: OwnConnections::default(),
             usual: HashSet::new(),
             of_failures: HashSet::new(),
             assertions: Assertions::default(),
@@ -323,6 +328,10 @@ impl Ledger {
                 (sighting == Sighting::Failed).then(|| shorten(&wording::text(fields), MAX_ERROR_CHARS));
             self.new_connections.note(client as u32, from, error);
         }
+        if sighting.is_failure() {
+            let is_timeout = event.time.saturating_sub(from) >= self.layout.op_timeout / 2;
+            self.own_connections.note_failure(from, is_timeout, fields);
+        }
         let key = (event.f.clone(), (address, is_change));
         if self.cells.len() >= MAX_CELLS && !self.cells.contains_key(&key) {
             return;
@@ -349,6 +358,7 @@ impl Ledger {
         cell.recent.push_back(Answer { from, to: event.time.max(from), sighting });
         if !sighting.is_answer() {
             cell.last_error = Some(shorten(&wording::text(fields), MAX_ERROR_CHARS));
+            cell.last_status = fields.and_then(model::answer::code).and_then(model::error_code::as_status);
             self.exhaustion.note_error(from, is_change, fields);
         }
     }

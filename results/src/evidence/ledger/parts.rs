@@ -11,8 +11,12 @@ use crate::evidence::measure::ProgressMeasure;
 use crate::evidence::sample::Sample;
 use crate::evidence::thresholds::SECOND;
 use crate::evidence::thresholds::ledger::{INTERVALS, RECENT, SLOW_LIST_PART};
+use crate::evidence::thresholds::outages::REFUSALS_OF_STANDBY;
 use crate::evidence::thresholds::shares::{MOSTLY, PROOF_OF_SHARE, STREAK_OF_SUSPECT};
 use crate::record::recovery_wait::{Counts, PartSeen};
+
+/// An internal error, and the errors of a gateway.
+const STATUSES_OF_DEFECTS: [u16; 3] = [500, 502, 504];
 
 impl Ledger {
     /// Returns the reads at the address of this client.
@@ -77,6 +81,40 @@ impl Ledger {
         parts
     }
 
+    pub(super) fn cells_in_service(&self, exempt: &[String]) -> Vec<&Cell> {
+        let sides = self.sides_in_service(exempt);
+        Vec::from_iter(self.cells.iter().filter(|((_, side), _)| sides.contains(side)).map(|(_, cell)| cell))
+    }
+
+    /// Returns the address of this client, if it declines every request as a standby does, while another one serves.
+    /// Either it did so before the faults too, or an address that did has taken over.
+    pub fn standby_of(&self, client: u32) -> Option<&str> {
+        let address = client as usize % self.layout.addresses.len().max(1);
+        let sides = self.sides_in_service(&[]);
+        let serves = |side: &Side| side.1 && self.see_side(*side).lately.served > 0;
+        let is_relieved = sides.iter().any(serves) && sides.iter().all(|(other, _)| *other != address);
+        let was_standby = |address: usize| {
+            let before: Counts = self.cells_at(address).map(Cell::before_faults).sum();
+            before.served == 0 && before.total() >= REFUSALS_OF_STANDBY as u64
+        };
+        let declines = |cell: &Cell| cell.last_status.is_some_and(|it| !STATUSES_OF_DEFECTS.contains(&it));
+        let mut asked = self.cells_at(address).filter(|it| it.since(self.healed_at).next().is_some());
+        let is_standby =
+            is_relieved && asked.all(declines) && (0..self.layout.addresses.len()).any(was_standby);
+        self.layout.addresses.get(address).map(String::as_str).filter(|_| is_standby)
+    }
+
+    fn cells_at(&self, address: usize) -> impl Iterator<Item = &Cell> {
+        self.cells.iter().filter(move |((_, side), _)| side.0 == address).map(|(_, cell)| cell)
+    }
+
+    /// Returns whether a service that never failed before the faults has done so after its address served again.
+    pub(crate) fn has_relapsed(&self, exempt: &[String]) -> bool {
+        let cells = self.cells_in_service(exempt);
+        cells.iter().all(|cell| cell.before_faults().failures() == 0)
+            && cells.iter().any(|cell| cell.relapsed_at > self.healed_at)
+    }
+
     fn see_new_connections(&self) -> Option<PartSeen> {
         let periods = self.new_connections.troubled(self.healed_at, &self.layout)?;
         let earlier = Counts { served: self.new_connections.flawless, ..Counts::default() };
@@ -137,11 +175,11 @@ impl Ledger {
         in_service
     }
 
-    /// Returns the answers since healing, in order, and the time from which they count.
-    fn latest(&self, cells: &[&Cell]) -> (Vec<Answer>, u64) {
+    /// Returns the answers since `start`, in order, and the time from which they count.
+    pub(super) fn latest(&self, cells: &[&Cell], start: u64) -> (Vec<Answer>, u64) {
         // A busy cell has forgotten its older answers, so those of the others do not count either.
         let full = cells.iter().filter(|cell| cell.recent.len() == RECENT);
-        let since = full.map(|cell| cell.recent[0].from).fold(self.healed_at, u64::max);
+        let since = full.map(|cell| cell.recent[0].from).fold(start.max(self.healed_at), u64::max);
         let mut answers = Vec::from_iter(cells.iter().flat_map(|cell| cell.since(since)));
         cold::sort_by_key(&mut answers, |answer| answer.from);
         (answers, since)
@@ -149,14 +187,16 @@ impl Ledger {
 
     /// Returns how many requests a second the clients have sent lately.
     pub(crate) fn pace(&self) -> f64 {
-        let (answers, _) = self.latest(&Vec::from_iter(self.cells.values()));
-        let lately = &answers[answers.len() / 2..];
-        let span = lately.first().zip(lately.last()).map_or(0, |(first, last)| last.from - first.from);
-        lately.len() as f64 * SECOND as f64 / span.max(1) as f64
+        let (answers, _) = self.latest(&Vec::from_iter(self.cells.values()), self.healed_at);
+        pace_of(&answers[answers.len() / 2..])
     }
 
     fn see(&self, cells: &[&Cell], now: u64) -> PartSeen {
-        let (answers, since) = self.latest(cells);
+        self.see_since(cells, self.healed_at, now)
+    }
+
+    pub(super) fn see_since(&self, cells: &[&Cell], start: u64, now: u64) -> PartSeen {
+        let (answers, since) = self.latest(cells, start);
         let outage = first_outage(&answers);
         let lately = &answers[outage.max(answers.len() / 2)..];
         let all: Counts = cells.iter().map(|cell| cell.all).sum();
@@ -196,8 +236,16 @@ impl Ledger {
         };
         let failures = lasting(0).failures();
         let are_timeouts = 4 * lasting(self.layout.op_timeout / 2).failures() > 3 * failures;
-        let slow_answers = lasting(self.layout.op_timeout / 4).answers();
-        are_timeouts && 3 * slow_answers >= failures && 5 * slow_answers >= lasting(0).answers()
+        are_timeouts && 3 * self.count_slow(answers) >= failures && self.are_many_slow(answers)
+    }
+
+    fn count_slow(&self, answers: &[Answer]) -> u64 {
+        let is_slow = |it: &&Answer| it.sighting.is_answer() && it.to - it.from >= self.layout.op_timeout / 4;
+        answers.iter().filter(is_slow).count() as u64
+    }
+
+    pub(super) fn are_many_slow(&self, answers: &[Answer]) -> bool {
+        5 * self.count_slow(answers) >= count(answers).answers()
     }
 
     /// Returns whether most failures since this time are timeouts in reading a list that the load has filled. The
@@ -233,8 +281,14 @@ impl Ledger {
     }
 }
 
-fn count(answers: &[Answer]) -> Counts {
+pub(super) fn count(answers: &[Answer]) -> Counts {
     answers.iter().map(|answer| answer.sighting).collect()
+}
+
+/// Returns how many of these requests were sent in a second.
+pub(super) fn pace_of(answers: &[Answer]) -> f64 {
+    let span = answers.first().zip(answers.last()).map_or(0, |(first, last)| last.from - first.from);
+    answers.len() as f64 * SECOND as f64 / span.max(1) as f64
 }
 
 /// Returns how many of the first requests fell into an outage that has ended. A part may come back late, so they say

@@ -39,6 +39,7 @@ use super::wording;
 use crate::record::clients::clients_in_use;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
+use crate::record::recovery_wait::ClientsSeen;
 use crate::record::stored_plan::StoredPlan;
 use crate::record::topology::{ConnectionsEvent, ShardsEvent};
 
@@ -223,6 +224,8 @@ impl<'h> ServiceRecord<'h> {
         if !final_reads.is_empty() && !final_reads.iter().any(Request::is_served) {
             record.judged.end = u64::MAX;
             record.ends_unserved = true;
+        } else if let Some(time) = ClientsSeen::of(log).and_then(|seen| seen.provoked_since()) {
+            record.judged.end = time;
         }
         record
     }

@@ -50,7 +50,7 @@ pub fn recorded(log: &NemesisLog) -> Recovery {
 /// Returns the share of failures in the worst part, or 1 if more than a part is broken.
 fn failed_share(wait: &RecoveryWait) -> f64 {
     let Sought::Clients(seen) = &wait.awaited else { return 1.0 };
-    let part = parts::worst(seen.parts.as_deref().unwrap_or_default());
+    let part = seen.worst_part();
     let broken = part.filter(|part| seen.are_served() && part.standing() == Standing::Broken);
     broken.map_or(1.0, |part| part.lately.failures() as f64 / part.lately.total().max(1) as f64)
 }
@@ -78,7 +78,7 @@ pub(crate) enum Unrecovered {
 impl Unrecovered {
     pub(crate) fn of(log: &NemesisLog) -> Option<Self> {
         let seen = ClientsSeen::of(log).filter(ClientsSeen::are_served)?;
-        let part = parts::worst(seen.parts.as_deref().unwrap_or_default());
+        let part = seen.worst_part();
         match part.filter(|part| part.standing() == Standing::Broken) {
             Some(part) => Some(Unrecovered::Part(Box::new(part.clone()))),
             None => {

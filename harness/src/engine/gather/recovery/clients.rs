@@ -1,5 +1,6 @@
 //! Continues the workload until every client has succeeded, and the system takes changes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use results::internal::thresholds::clients::WAIT_FOR_NEW_CLIENTS;
@@ -134,9 +135,21 @@ impl RecoveryPhase<'_> {
             unasked: requests.never_asked(),
             refuses_changes: inquiry.is_read_only,
             served_after_shedding: has_needed_relief.then_some(plan.first_clients),
+            standbys: self.standbys(requests.waiting_clients()).unwrap_or_default(),
             down,
             ..ClientsSeen::default()
         })))
+    }
+
+    /// Returns the nodes of these clients, if each of them behaves like a standby. Only our own HTTP client stays at one.
+    fn standbys(&self, clients: impl Iterator<Item = u32>) -> Option<Vec<String>> {
+        let HealedRun { plan, recorder, .. } = self.run;
+        if !plan.has_http_client() || plan.has_client_program() {
+            return None;
+        }
+        let nodes: Option<BTreeSet<String>> =
+            recorder.ledger(|it| clients.map(|client| it.standby_of(client).map(str::to_owned)).collect())?;
+        nodes.map(Vec::from_iter)
     }
 
     fn requests<'g>(

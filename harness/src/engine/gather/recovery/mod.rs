@@ -98,7 +98,7 @@ impl RecoveryPhase<'_> {
         let mut seen = match self.await_clients(load, &mut generator, blocking, unhealed, began).await? {
             ClientsWait::Interrupted => return Ok(false),
             ClientsWait::OldOnesStuck => return Ok(true),
-            ClientsWait::Seen(seen) => *seen,
+            ClientsWait::Seen(seen) => seen,
         };
         let are_served = seen.are_served();
         let has_ledger = recorder.ledger(|_| ()).is_some();

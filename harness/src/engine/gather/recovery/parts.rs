@@ -75,6 +75,7 @@ impl Inquiry for Parts<'_> {
                 // A server that limits its connections must first notice that they are gone.
                 tokio::time::sleep(AFTER_CLOSING).await;
                 self.connects_anew = true;
+                recorder.count_new_connections();
                 self.requests.doubt_again();
                 let limit = Duration::from_nanos(until.saturating_sub(recorder.now()));
                 let requests = (&mut self.requests).limit(count);

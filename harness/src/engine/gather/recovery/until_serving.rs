@@ -141,6 +141,14 @@ impl<G: Generator> UntilServing<G> {
         self.waiting.len()
     }
 
+    /// Returns the numbers of those threads.
+    pub(super) fn waiting_clients(&self) -> impl Iterator<Item = u32> {
+        self.waiting.iter().filter_map(|thread| match thread {
+            Thread::Client(number) => Some(*number),
+            Thread::Nemesis => None,
+        })
+    }
+
     /// Returns when the last thread succeeded, in nanoseconds since the run started, or `None` if one is
     /// still waiting.
     pub fn served_at(&self) -> Option<u64> {
