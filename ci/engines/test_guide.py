@@ -11,7 +11,7 @@ from etcd_pods import MANIFESTS
 from image import load_stand_ins
 
 # The page has these names.
-AGENT_IMAGE = "registry.example.org/stormglass:0.7.0-base"
+AGENT_IMAGE = "registry.example.org/stormglass:0.8.0-base"
 NAMESPACES = {"etcd": "etcd", "redis": "cache"}
 TIMEOUT_SECONDS = 1800
 

@@ -69,7 +69,7 @@ spec:
           automountServiceAccountToken: false
           containers:
             - name: suite
-              image: "registry.example.org/stormglass:0.7.0"
+              image: "registry.example.org/stormglass:0.8.0"
               command:
                 - sh
                 - "-c"

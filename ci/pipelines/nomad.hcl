@@ -1,11 +1,11 @@
 # A campaign on a Nomad cluster. The script beside this file sets the variables and returns the verdict:
 #
-#   ci/pipelines/nomad-suite /suites/nightly.toml --shards 20 --image registry.example.org/stormglass:0.7.0
+#   ci/pipelines/nomad-suite /suites/nightly.toml --shards 20 --image registry.example.org/stormglass:0.8.0
 #
 # Add your cluster's constraints, node pool, registry login and secrets here. See docs/ci/pipelines.md.
 
 variables {
-  image    = "registry.example.org/stormglass:0.7.0"
+  image    = "registry.example.org/stormglass:0.8.0"
   name     = "nightly"
   campaign = "unset"
   volume   = "stormglass"
