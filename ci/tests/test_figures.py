@@ -196,7 +196,7 @@ class Unseen(Judging):
         self.assertTrue(self.problems(keeps_up=False))
 
     def test_the_guards_compare_with_the_last_release(self):
-        last = re.search(r"releases=.* (\w+)\)", (CI / "api/compatibility").read_text())[1]
+        last = re.search(r"ci/api/libraries (\w+)", (CI / "stages.toml").read_text())[1]
         self.assertEqual({it["release"] for it in GUARDS.values() if it["kind"] == "unseen"}, {last})
 
 
