@@ -1,7 +1,6 @@
 //! Everything that a release accepted or stored still works. See `docs/about/compatibility.md`.
 //!
-//! With `STORMGLASS_REFERENCE` set to a released binary and `STORMGLASS_RELEASE` to its commit, these tests
-//! check their own expectations.
+//! The gate sets `STORMGLASS_REFERENCE` to the packaged binary, which these tests then use.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,6 +29,7 @@ const THIRD: Release = Release { commit: "82b6e2b", suites: &["suite-suite"] };
 const FOURTH: Release = Release { commit: "b2c3169", suites: &[] };
 const FIFTH: Release = Release { commit: "61cdbdb", suites: &[] };
 const SIXTH: Release = Release { commit: "249d50a", suites: &[] };
+const SEVENTH: Release = Release { commit: "157b7601", suites: &[] };
 
 #[derive(Clone, Copy)]
 struct Release {
@@ -60,11 +60,6 @@ impl Release {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(self.commit)
     }
 
-    /// Returns the small samples, unless the binary under test is older than this release.
-    fn supported_samples(self) -> Option<PathBuf> {
-        releases().any(|it| it.commit == self.commit).then(|| self.samples())
-    }
-
     fn large_samples(self) -> Option<PathBuf> {
         outside::outside(format!("released/{}", self.commit))
     }
@@ -79,12 +74,8 @@ impl Release {
     }
 }
 
-/// Returns the releases that the binary under test must support.
 fn releases() -> impl Iterator<Item = Release> {
-    let all = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH];
-    let last = std::env::var("STORMGLASS_RELEASE")
-        .map_or(all.len(), |commit| all.iter().position(|it| it.commit == commit).expect("a release"));
-    all.into_iter().take(last + 1)
+    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH].into_iter()
 }
 
 fn interfaces() -> impl Iterator<Item = Interface> {
@@ -93,15 +84,20 @@ fn interfaces() -> impl Iterator<Item = Interface> {
 
 /// Returns the releases that have hunts and simulated programs.
 fn releases_with_hunts() -> impl Iterator<Item = Release> {
-    releases().skip(2)
+    [THIRD, FOURTH, FIFTH, SIXTH].into_iter()
 }
 
 /// Returns the samples that have `name`. A release has none of what it left unchanged.
 fn samples_with(name: &str) -> Vec<PathBuf> {
     let found: Vec<_> =
         releases().flat_map(Release::all_samples).filter(|it| it.join(name).exists()).collect();
-    assert!(!found.is_empty() || releases().count() == 1, "no release has {name}");
+    assert!(!found.is_empty(), "no release has {name}");
     found
+}
+
+fn samples_with_runs() -> impl Iterator<Item = PathBuf> {
+    // The small samples of this release are only its interface.
+    releases().flat_map(Release::all_samples).filter(|samples| *samples != SEVENTH.samples())
 }
 
 fn command(dir: impl AsRef<Path>, line: &str) -> Command {
@@ -271,10 +267,7 @@ fn workload_fault_and_later_target_files_load() {
 fn target_and_suite_files_load() {
     for name in ["etcd", "etcd-v2", "postgres", "redis", "zookeeper"] {
         assert_run_is_accepted(&format!("targets/{name}.toml"));
-        // The current files may use features that the released binary lacks.
-        if std::env::var_os("STORMGLASS_REFERENCE").is_none() {
-            assert_run_is_accepted(&format!("../../../../targets/examples/{name}.toml"));
-        }
+        assert_run_is_accepted(&format!("../../../../targets/examples/{name}.toml"));
     }
     let cases = finish(command(FIRST.samples(), "suite all-tables.toml --list")).with_code(0).stdout;
     for case in ["failover loses nothing", "redis/set/partition", "raft.leader-reads-locally"] {
@@ -291,11 +284,13 @@ fn live_client_program_for_protocol_1_works() {
 
 #[test]
 fn serve_routes_answer_for_stored_runs() {
-    releases().for_each(assert_routes_answer);
+    for samples in samples_with_runs() {
+        assert_routes_answer(&samples);
+    }
 }
 
-fn assert_routes_answer(release: Release) {
-    let copy = copy_of(&release.samples());
+fn assert_routes_answer(samples: &Path) {
+    let copy = copy_of(samples);
     let run = stored_runs(copy.path())[0].strip_prefix(&copy).unwrap().display().to_string();
     let mut server = Running::start(command(&copy, "serve . --listen 127.0.0.1:0"));
     let address = server.await_some("an address", |server| {

@@ -41,7 +41,7 @@ fn assert_has_fields(new: &Json, old: &Json) {
 
 #[test]
 fn a_finding_is_confirmed_only_without_its_bug() {
-    for samples in THIRD.supported_samples().into_iter().flat_map(|_| THIRD.all_samples()) {
+    for samples in THIRD.all_samples() {
         for folder in find(&samples, "hunt*/hunt-*-1-of-2/findings/*") {
             let copy = copy_of(&folder);
             let _ = finish(command(&copy, "suite case.toml --list")).with_code(0);
@@ -53,24 +53,23 @@ fn a_finding_is_confirmed_only_without_its_bug() {
 
 #[test]
 fn known_fingerprints_match_their_findings() {
-    if let Some(samples) = THIRD.supported_samples() {
-        let copy = copy_of(&samples);
-        let hunt = "hunt --known hunt.toml -t 1s -r 60 --runs 10 --seed 1 --jobs 1 --no-shrink";
-        let loss = "--bug raft.reply-before-fsync -f disk:lose-unsynced@all";
-        for line in [
-            "suite hunt.toml".to_owned(),
-            format!("{hunt} simulated/python/faulty.toml -n 3 --opt flaw=disagrees"),
-            format!("{hunt} raft-kv --backend simulated -w set -n 1 -c 1 {loss}"),
-        ] {
-            let found = finish(command(&copy, &format!("{line} --json"))).with_code(0).json();
-            assert!(findings(&found).any(|it| !it["known"].is_null()), "{line}: {found:#}");
-        }
+    let samples = THIRD.samples();
+    let copy = copy_of(&samples);
+    let hunt = "hunt --known hunt.toml -t 1s -r 60 --runs 10 --seed 1 --jobs 1 --no-shrink";
+    let loss = "--bug raft.reply-before-fsync -f disk:lose-unsynced@all";
+    for line in [
+        "suite hunt.toml".to_owned(),
+        format!("{hunt} simulated/python/faulty.toml -n 3 --opt flaw=disagrees"),
+        format!("{hunt} raft-kv --backend simulated -w set -n 1 -c 1 {loss}"),
+    ] {
+        let found = finish(command(&copy, &format!("{line} --json"))).with_code(0).json();
+        assert!(findings(&found).any(|it| !it["known"].is_null()), "{line}: {found:#}");
     }
 }
 
 #[test]
 fn the_written_moves_of_a_shrunk_shuffle_repeat_its_failure() {
-    let Some(samples) = FOURTH.supported_samples() else { return };
+    let samples = FOURTH.samples();
     for folder in find(&samples, "hunt/hunt-*/findings/*") {
         let copy = copy_of(&folder);
         let _ = finish(command(&copy, "confirm . --jobs 1")).with_code(1);
@@ -81,7 +80,7 @@ fn the_written_moves_of_a_shrunk_shuffle_repeat_its_failure() {
 
 #[test]
 fn known_fingerprints_of_other_failures_than_anomalies_match() {
-    let Some(samples) = FOURTH.supported_samples() else { return };
+    let samples = FOURTH.samples();
     let copy = copy_of(&samples);
     let hunt = "hunt simulated/python/simulated.toml --known hunt.toml -n 2 -c 2 -r 20 -t 3s -f kill@all \
                 --fault-interval 1s --op-timeout 300ms --recovery-limit 3s --runs 7 --seed 1 --jobs 1 --no-shrink";
@@ -104,7 +103,7 @@ fn findings_of_scenarios_keep_their_cases_and_fingerprints() {
         // Its case has the outcomes of serial requests.
         (SIXTH, "both-succeeded: stock:order+order"),
     ] {
-        let Some(samples) = release.supported_samples() else { continue };
+        let samples = release.samples();
         let copy = copy_of(&samples);
         let (anomaly, _) = fingerprint.split_once(':').unwrap();
         let folders = find(copy.path(), &format!("hunt/hunt-*/findings/{anomaly}-*"));

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use targets::target::is_installed;
 
-use super::{FOURTH, Release, THIRD, command, copy_of, find, releases_with_hunts};
+use super::{FOURTH, Release, SEVENTH, THIRD, command, copy_of, find, releases_with_hunts};
 use crate::program::{LIMIT, Running, finish, skip_missing};
 
 #[track_caller]
@@ -48,18 +48,17 @@ fn helpers_for_go_and_rust_are_simulated() {
 #[test]
 fn events_and_effects_keep_their_meaning() {
     let power = "-f disk:lose-unsynced@primaries,disk:slow-fsync@primaries";
-    if let Some(samples) = THIRD.supported_samples() {
-        let copy = copy_of(&samples.join("simulated/python"));
-        for (flags, code) in [
-            ("faulty.toml --seeds 1 -f partition", 0),
-            ("primary.toml --seeds 1 -w own -f none", 0),
-            ("primary.toml --seeds 1 -w queue -f none --opt settle=0", 1),
-            ("primary.toml --seeds 1 -f membership@followers", 0),
-            (&format!("primary.toml --seeds 2 {power}"), 0),
-            (&format!("primary.toml --seeds 20 --first --opt hasty=true {power}"), 1),
-        ] {
-            assert_explored(copy.path(), flags, code);
-        }
+    let samples = THIRD.samples();
+    let copy = copy_of(&samples.join("simulated/python"));
+    for (flags, code) in [
+        ("faulty.toml --seeds 1 -f partition", 0),
+        ("primary.toml --seeds 1 -w own -f none", 0),
+        ("primary.toml --seeds 1 -w queue -f none --opt settle=0", 1),
+        ("primary.toml --seeds 1 -f membership@followers", 0),
+        (&format!("primary.toml --seeds 2 {power}"), 0),
+        (&format!("primary.toml --seeds 20 --first --opt hasty=true {power}"), 1),
+    ] {
+        assert_explored(copy.path(), flags, code);
     }
 }
 
@@ -71,7 +70,7 @@ fn replay(project: &Path, events: &Path) -> Command {
 
 #[test]
 fn events_are_replayed_across_versions() {
-    let Some(samples) = FOURTH.supported_samples() else { return };
+    let samples = FOURTH.samples();
     if !is_installed("python3") {
         return skip_missing("python3");
     }
@@ -94,7 +93,7 @@ fn events_are_replayed_across_versions() {
 
 #[test]
 fn a_stored_shuffle_draws_the_moves_that_it_had() {
-    let Some(samples) = FOURTH.supported_samples() else { return };
+    let samples = FOURTH.samples();
     if !is_installed("python3") {
         return skip_missing("python3");
     }
@@ -115,10 +114,19 @@ fn a_stored_shuffle_draws_the_moves_that_it_had() {
 
 #[test]
 fn live_a_program_for_maelstrom_runs() {
-    if let Some(samples) = THIRD.supported_samples() {
-        let dir = tempfile::tempdir().unwrap();
-        let flags = "-w lin-kv -n 1 -c 2 -r 100 -t 1s -f none --min-operations 40 --op-timeout 30s";
-        let line = format!("run maelstrom --opt 'bin={}/maelstrom/node.py' {flags}", samples.display());
-        let _ = finish(command(&dir, &line)).with_code(0);
+    let samples = THIRD.samples();
+    let dir = tempfile::tempdir().unwrap();
+    let flags = "-w lin-kv -n 1 -c 2 -r 100 -t 1s -f none --min-operations 40 --op-timeout 30s";
+    let line = format!("run maelstrom --opt 'bin={}/maelstrom/node.py' {flags}", samples.display());
+    let _ = finish(command(&dir, &line)).with_code(0);
+}
+
+#[test]
+fn a_model_program_judges_with_its_helper() {
+    let Some(samples) = SEVENTH.large_samples() else { return };
+    if !is_installed("python3") {
+        return skip_missing("python3");
     }
+    let project = copy_of(&samples.join("model-project"));
+    let _ = finish(command(&project, "check stack.jsonl --model 'python3 stack.py'")).with_code(1);
 }

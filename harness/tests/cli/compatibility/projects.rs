@@ -6,7 +6,7 @@ use crate::program::{finish, skip_missing};
 
 #[test]
 fn live_a_service_runs_with_its_helper() {
-    let Some(samples) = FOURTH.supported_samples() else { return };
+    let samples = FOURTH.samples();
     if !targets::target::is_installed("redis-server") {
         return skip_missing("redis-server");
     }
@@ -21,7 +21,7 @@ fn live_a_service_runs_with_its_helper() {
 
 #[test]
 fn the_files_of_a_compose_project_load() {
-    let Some(samples) = FOURTH.supported_samples() else { return };
+    let samples = FOURTH.samples();
     let Some(compose) = version_dir("compose") else { return skip_missing("docker-compose") };
     let copy = copy_of(&samples.join("compose-project"));
     for (file, count) in [("suite.toml", 2), ("hunt.toml", 1)] {

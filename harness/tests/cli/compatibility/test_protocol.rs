@@ -12,7 +12,7 @@ use crate::program::skip_missing;
 
 #[test]
 fn live_the_requests_of_version_1_get_their_answers() {
-    let Some(samples) = FIFTH.supported_samples() else { return };
+    let samples = FIFTH.samples();
     if !targets::target::is_installed("redis-server") {
         return skip_missing("redis-server");
     }

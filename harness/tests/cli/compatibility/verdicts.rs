@@ -6,7 +6,10 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
-use super::{FIFTH, FOURTH, Release, assert_run_is_accepted, command, copy_of, find, releases, stored_runs};
+use super::{
+    FIFTH, FOURTH, SEVENTH, assert_run_is_accepted, command, copy_of, find, releases, samples_with_runs,
+    stored_runs,
+};
 use crate::program::finish;
 
 fn json_in(file: &Path) -> Json {
@@ -19,7 +22,7 @@ fn results_in(dir: &Path) -> Json {
 
 /// Calls `test` with a copy of each stored run of each release, and with its stored results.
 fn for_each_run(test: impl Fn(&Path, &Json)) {
-    for samples in releases().flat_map(Release::all_samples) {
+    for samples in samples_with_runs() {
         let copy = copy_of(&samples);
         let runs = stored_runs(copy.path());
         assert!(runs.len() >= 2, "{}", samples.display());
@@ -60,13 +63,9 @@ fn data_of_new_report(run: &Path) -> Json {
 
 #[test]
 fn stored_runs_are_shown_with_their_stored_verdicts() {
-    // The first release has no `explain`.
-    let can_explain = releases().count() > 1;
     for_each_run(|run, stored| {
         assert_eq!(data_of_new_report(run)["verdict"], stored["verdict"]);
-        if can_explain {
-            assert_same_verdict(&finish(command(run, "explain . --json")).with_code(0).json(), stored);
-        }
+        assert_same_verdict(&finish(command(run, "explain . --json")).with_code(0).json(), stored);
         assert_eq!(&results_in(run), stored);
     });
 }
@@ -114,6 +113,9 @@ fn stored_schedules_are_accepted() {
             _ if run.parent().is_some_and(|it| it.ends_with("tests")) => return,
             "shop" => format!("'{}/scenario-project/shop.toml'", FIFTH.samples().display()),
             "service-project" => format!("'{}/service-project/target.toml'", FOURTH.samples().display()),
+            "joining-store" => {
+                format!("'{}/membership-project/store.toml'", SEVENTH.large_samples().unwrap().display())
+            }
             _ if has_shuffle => "raft-kv --backend simulated".to_owned(),
             _ => "raft-kv".to_owned(),
         };
@@ -123,7 +125,7 @@ fn stored_schedules_are_accepted() {
 
 #[test]
 fn stored_messages_still_give_the_cause() {
-    let Some(samples) = FOURTH.supported_samples() else { return };
+    let samples = FOURTH.samples();
     let run = copy_of(&samples.join("runs/broken-invariant"));
     let cause = &data_of_new_report(run.path())["messages"]["cause"];
     assert!(cause["conflict"].is_number(), "{cause}");
