@@ -14,6 +14,9 @@ const { Host } = require("./lib/suite/host.js");
 /** @typedef {import("./lib/types.js").StartOptions} StartOptions */
 /** @typedef {{setting: string, link: InstanceType<typeof import("./lib/link.js").Link>, stop: () => Promise<void>}} Suite */
 
+/** Lets the ordinary tests run with the old values of `env` where no deployment can start. */
+const KEEP_ENV = "STORMGLASS_KEEP_ENV";
+
 /** @type {Suite | undefined} Jest repeats the global set-up in watch mode, and each project can have one. */
 let running;
 
@@ -124,7 +127,14 @@ function globalSetup(target, options = {}, prepare = () => {}) {
     if (!project?.vitest && !jestConfig?.setupFiles) {
       throw new StormglassError("this function needs the arguments of Jest's or Vitest's global set-up; elsewhere, use `start`");
     }
-    if (whyUnsupported()) return prepare(...context);
+    const reason = whyUnsupported();
+    if (reason) {
+      const names = Object.keys(options.env ?? {}).join(", ");
+      if (!names || process.env[KEEP_ENV]) return prepare(...context);
+      throw new StormglassError(
+        `${reason}. Here, tests would use the real servers of ${names}; if they may change the data there, set ${KEEP_ENV}=1`,
+      );
+    }
     const stop = await (project.vitest ? setUpVitest(target, options, project) : setUpJest(target, options, jestConfig));
     let tearDown;
     try {

@@ -74,13 +74,18 @@ for (const runner of [JEST, VITEST]) {
     await until(() => assert.deepEqual(project.processes(), []));
   });
 
-  test(`${runner.name}: a Mac runs the project's set-up and ordinary tests with their own variables`, async (t) => {
+  test(`${runner.name}: a Mac runs the project's set-up and ordinary tests with their own variables only with consent`, async (t) => {
     const project = onMac(t, runner, undefined);
     project.env.APP_URL = "own";
     project.globalSetup(`"redis", ${ENV}, () => { process.env.APP_URL += ", prepared"; }`);
     project.tests(`
       describe("faults", () => { const storm = useStormglass(); test("fault", () => ask(storm)); });
       test("plain", () => equal(process.env.APP_URL, "own, prepared"));`);
+    project.start();
+    assert.notEqual((await project.closed)[0], 0);
+    includes(project.output, "the real servers of APP_URL");
+    project.output = "";
+    project.env.STORMGLASS_KEEP_ENV = "1";
     assert.deepEqual(await project.run(), { fault: runner === JEST ? "pending" : "skipped", plain: "passed" });
   });
 

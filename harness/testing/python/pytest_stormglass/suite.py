@@ -16,6 +16,8 @@ from .setting import Setting, read_setting
 from .storm import Storm
 
 FAILURES = "stormglass_failures"
+#: Lets the ordinary tests run with the old values of `env` where no deployment can start.
+KEEP_ENV = "STORMGLASS_KEEP_ENV"
 
 
 class Suite:
@@ -34,8 +36,16 @@ class Suite:
         try:
             if setting := read_setting(config):
                 self.marker = setting.marker
-                if setting.templates and not why_unsupported():
+                if not setting.templates:
+                    return
+                if not (reason := why_unsupported()):
                     self._start(setting, config)
+                elif not os.environ.get(KEEP_ENV):
+                    names = ", ".join(setting.templates)
+                    raise StormglassError(
+                        f"{reason}. Here, tests would use the real servers of {names}; "
+                        f"if they may change the data there, set {KEEP_ENV}=1"
+                    )
         except StormglassError as error:
             # Without the variables, the tests would write to the developer's own database.
             raise pytest.UsageError(f"the setting `stormglass`: {error}") from None

@@ -165,10 +165,14 @@ def test_a_panic_in_an_ordinary_test_fails_the_run(project, workers):
 
 
 @pytest.mark.parametrize(("ci", "result"), [("", "pytest.skip"), ("true", "error")])
-def test_ordinary_tests_keep_their_variables_on_another_system(suite, ci, result):
+def test_ordinary_tests_need_consent_for_their_variables_on_another_system(suite, ci, result):
     suite.env.update(STORMGLASS="", CI=ci, REDIS_URL="own")
     suite.write("mac.py", 'import platform\nplatform.system = lambda: "Darwin"')
     suite.tests("import app\ndef test_plain(): assert app.URL == 'own'\ndef test_fault(storm): pass")
+    suite.start("-p", "mac")
+    assert suite.runner.wait() == pytest.ExitCode.USAGE_ERROR
+    assert "the real servers of REDIS_URL" in suite.output()
+    suite.env["STORMGLASS_KEEP_ENV"] = "1"
     assert suite.run("-p", "mac") == {"plain": "passed", "fault": result}
 
 
