@@ -22,6 +22,7 @@ pub use crate::existing_servers::footprint::reader::{Heartbeat, Reader, ReaderCo
 pub use crate::existing_servers::footprint::witnesses::{Testimony, WitnessKeys};
 pub use crate::file::service::Mix;
 pub use crate::file::surroundings::offer_cache;
+pub use crate::io::socket_table;
 pub use crate::systems::given_servers::GivenServers;
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
 pub use crate::types::given_server::GivenServer;

@@ -5,21 +5,29 @@ use std::time::Duration;
 use axum::Router;
 use axum::serve::Listener;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use targets::internal::socket_table::Peers;
 use tokio::net::TcpListener;
 
 /// The time for sending the head of a request. No route waits for a body.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Serves `app` until the future is dropped.
+/// Serves `app` until the future is dropped. Each request has the `Peer` of its connection as an extension.
 pub(super) async fn accept(mut listener: TcpListener, app: Router, timeout: Duration) {
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(timeout);
     loop {
         // This waits and retries after an error, such as too many open files.
         let (stream, _) = Listener::accept(&mut listener).await;
-        tokio::spawn(http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(app.clone())));
+        let peer = Peers::open().of(&stream);
+        let app = TowerToHyperService::new(app.clone());
+        let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+            request.extensions_mut().insert(peer);
+            app.call(request)
+        });
+        tokio::spawn(http.serve_connection(TokioIo::new(stream), service));
     }
 }
 

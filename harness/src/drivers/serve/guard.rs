@@ -10,6 +10,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use sha2::{Digest, Sha256};
+use targets::internal::socket_table::Peer;
 use thiserror::Error;
 use tokio::fs::File;
 
@@ -19,11 +20,13 @@ use super::{HttpError, Site};
 const COOKIE: &str = "stormglass-token";
 /// A shorter token could be guessed.
 const MIN_TOKEN_LENGTH: usize = 16;
+const PROXY_HEADERS: [&str; 6] =
+    ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "via"];
 
 /// The access policy of the server.
 #[derive(Debug)]
 pub enum Guard {
-    /// Accepts requests that are addressed to `localhost` or a loopback address.
+    /// Accepts the direct requests of this process's user to a loopback address. Any local user may read `/metrics`.
     Local,
     /// Accepts requests that present this token.
     Token(String),
@@ -63,7 +66,10 @@ impl Guard {
         match self {
             // Checking the Host header prevents DNS rebinding, where another site resolves its name to
             // this machine.
-            Guard::Local => is_local(request.headers()),
+            Guard::Local => {
+                let is_owner = request.extensions().get::<Peer>() == Some(&Peer::Owner);
+                is_direct(request.headers()) && (is_owner || request.uri().path() == "/metrics")
+            }
             Guard::Token(token) => {
                 let given = [in_header(request.headers()), in_cookie(request.headers()), in_query(request)];
                 given.into_iter().flatten().any(|given| same(given, token))
@@ -72,9 +78,10 @@ impl Guard {
     }
 }
 
-/// Returns whether the request is addressed to this machine.
-pub(super) fn is_local(headers: &HeaderMap) -> bool {
+/// Returns whether the request is addressed to this machine, and names no proxy.
+pub(super) fn is_direct(headers: &HeaderMap) -> bool {
     headers.get(header::HOST).is_some_and(|host| host.to_str().is_ok_and(is_loopback_host))
+        && !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name))
 }
 
 fn is_loopback_host(host: &str) -> bool {
@@ -122,7 +129,8 @@ pub(super) async fn authorize(State(site): State<Arc<Site>>, request: Request, n
     if is_cross_site(request.headers()) || !site.guard.admits(&request) {
         let help = match site.guard {
             Guard::Local => {
-                "this server accepts only local requests; use http://127.0.0.1 or http://localhost"
+                "this server accepts only local requests from the user who started it; use http://127.0.0.1 or \
+                 http://localhost. For other users or a proxy, start it with STORMGLASS_TOKEN"
             }
             Guard::Token(_) => "missing or wrong token; add ?token=… to the URL",
         };

@@ -24,12 +24,9 @@ pub(crate) enum StopPolicy {
 
 impl StopPolicy {
     pub(super) fn allows(self, headers: &HeaderMap) -> bool {
-        let proxies = ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "via"];
         match self {
             StopPolicy::Never => false,
-            StopPolicy::Local => {
-                super::guard::is_local(headers) && !proxies.iter().any(|name| headers.contains_key(*name))
-            }
+            StopPolicy::Local => super::guard::is_direct(headers),
             StopPolicy::Always => true,
         }
     }

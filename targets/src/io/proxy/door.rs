@@ -177,7 +177,13 @@ impl Proxy {
 
     /// Only servers of the run's own may get connections that no client has made.
     pub(super) fn may_probe_after(&self, error: &io::Error, door: &Door) -> bool {
-        let is_own = !self.hosts.is_empty() && !self.servers.contains(&door.behind);
-        is_own && self.listeners.is_some() && error.kind() == io::ErrorKind::ConnectionRefused
+        self.is_own_server(&door.behind)
+            && self.listeners.is_some()
+            && error.kind() == io::ErrorKind::ConnectionRefused
+    }
+
+    /// Returns whether the run has started the server at this address.
+    pub(super) fn is_own_server(&self, address: &str) -> bool {
+        !self.hosts.is_empty() && !self.servers.iter().any(|server| server == address)
     }
 }

@@ -1,5 +1,7 @@
 //! Loopback addresses through which client programs use the proxy. Each pair of client and server has
 //! its own port, which identifies the client.
+//!
+//! Every user of the machine can reach such a port, so it passes on only the connections of the run's user and of root.
 
 use std::collections::HashMap;
 use std::io;
@@ -18,7 +20,8 @@ use super::door::Door;
 use super::port::{self, Filler, Port};
 use super::{Caller, HOST, Link, Proxy, lock};
 use crate::io::route;
-use crate::io::transport::Transport;
+use crate::io::socket_table::{Peer, Peers};
+use crate::io::transport::{Transport, unix_path};
 use crate::types::Announcements;
 
 /// Servers decide how many addresses they announce, and each takes a port for each client.
@@ -51,6 +54,7 @@ pub struct OutsideClient {
     sockets: Mutex<Vec<Socket>>,
     filler: Arc<Filler>,
     dialer: Option<Dialer>,
+    peers: Mutex<Peers>,
 }
 
 impl OutsideClient {
@@ -63,7 +67,13 @@ impl OutsideClient {
         // The helper must not inherit the sockets below.
         let dialer = (!servers.is_empty()).then(|| Dialer::start(servers)).transpose()?;
         let sockets = (0..MAX_OUTSIDE_PORTS).map(|_| port::socket()).collect::<io::Result<_>>()?;
-        Ok(OutsideClient { number, sockets: Mutex::new(sockets), filler: Arc::new(Filler::new()?), dialer })
+        Ok(OutsideClient {
+            number,
+            sockets: Mutex::new(sockets),
+            filler: Arc::new(Filler::new()?),
+            dialer,
+            peers: Mutex::new(Peers::open()),
+        })
     }
 
     fn listen(&self, number: u16) -> io::Result<Port> {
@@ -157,8 +167,33 @@ impl Route {
     async fn serve(self) {
         loop {
             let (program, _) = self.door.accept().await;
-            tokio::spawn(self.clone().carry(program));
+            if self.admits(&program) {
+                tokio::spawn(self.clone().carry(program));
+            } else {
+                program.reset_on_close();
+            }
         }
+    }
+
+    fn admits(&self, program: &TcpStream) -> bool {
+        let Caller { proxy, client } = &self.caller;
+        let outside = proxy.listeners.as_ref().and_then(|listeners| listeners.outside.as_ref());
+        let peer = match outside.filter(|outside| outside.number == *client) {
+            Some(outside) => lock(&outside.peers).of(program),
+            None => Peers::open().of(program),
+        };
+        match peer {
+            Peer::Owner | Peer::Root => true,
+            Peer::Other => false,
+            // A caller that has sent its request and closed at once could be any user.
+            Peer::Unknown => !self.is_only_way(),
+        }
+    }
+
+    /// Returns whether another user may be unable to reach the server without this port.
+    fn is_only_way(&self) -> bool {
+        let behind = &self.door.behind;
+        self.caller.proxy.is_own_server(behind) || route::installed().is_some() || unix_path(behind).is_some()
     }
 
     pub(super) async fn carry(self, mut program: TcpStream) {

@@ -17,7 +17,7 @@ fn activity(sockets: Vec<Socket>, own: Option<&BTreeSet<u64>>) -> Activity {
     let mut listening = BTreeSet::new();
     let mut listening_here = BTreeSet::new();
     let mut peers = BTreeSet::new();
-    for Socket { local, remote, state, inode } in sockets {
+    for Socket { local, remote, state, inode, .. } in sockets {
         if state == LISTENING && !local.ip().is_loopback() {
             listening.insert(local.port());
             listening_here.extend(own.is_none_or(|own| own.contains(&inode)).then_some(local.port()));
@@ -44,7 +44,7 @@ mod tests {
             4: 0000000000000000FFFF0000020012AC:670B 0000000000000000FFFF0000030012AC:18EB 01\n\
             5: ZZ:1 1 01\n";
         let Activity { listening, listening_elsewhere, peers, .. } =
-            activity(socket_table::parse(table), Some(&BTreeSet::from([71])));
+            activity(targets::internal::socket_table::parse(table), Some(&BTreeSet::from([71])));
         assert_eq!(listening_elsewhere, [26379]);
         assert_eq!(listening, [6379, 26379]);
         assert_eq!(
