@@ -26,7 +26,9 @@ pub use crate::io::socket_table;
 pub use crate::systems::given_servers::GivenServers;
 pub use crate::types::assertions::{assertion_variables, holds_assertions};
 pub use crate::types::given_server::GivenServer;
-pub use crate::types::masking::{secret_in, secret_in_setting, spellings};
+pub use crate::types::masking::{
+    gives_secret, is_secret_name, is_switch, secret_in, secret_in_setting, spellings,
+};
 pub use crate::types::{Availability, FailureLimit, LatencyLimit};
 
 /// Targets whose servers Compose or Kubernetes starts.

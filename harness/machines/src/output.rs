@@ -9,6 +9,7 @@ pub mod runner_commands;
 use std::fmt::Display;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::fd::AsRawFd;
+use std::sync::OnceLock;
 
 pub use model::text::rough_time;
 use model::text::visible_lines;
@@ -17,6 +18,16 @@ use crate::exit::Exit;
 
 /// The largest width to which lists and tables are wrapped.
 const COLUMNS: usize = 80;
+
+type Mask = Box<dyn Fn(&str) -> String + Send + Sync>;
+
+static MASK: OnceLock<Mask> = OnceLock::new();
+
+/// Sets the function that removes the secrets of the process's run from standard error. What a run prints to standard
+/// output comes from its masked record.
+pub fn mask_with(mask: Mask) {
+    let _ = MASK.set(mask);
+}
 
 /// Prints a line to standard output.
 pub fn out(line: impl Display) {
@@ -51,7 +62,9 @@ pub struct Log;
 
 impl Write for Log {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(runner_commands::escape(&String::from_utf8_lossy(lines)).as_bytes())?;
+        let text = String::from_utf8_lossy(lines);
+        let masked = MASK.get().map(|mask| mask(&text));
+        io::stderr().write_all(runner_commands::escape(masked.as_deref().unwrap_or(&text)).as_bytes())?;
         Ok(lines.len())
     }
 

@@ -28,6 +28,7 @@ use crate::drivers::suite::shrunk::RUN;
 use crate::engine::flags::RunArgs;
 use crate::engine::flags::defaults::compose_files;
 use crate::engine::lookup::is_file_name;
+use crate::engine::secrets::{STARS, give_again};
 
 /// Runs that prove nothing end the command once they are this many more than the clean ones.
 const MAX_INCONCLUSIVE: u32 = 10;
@@ -148,10 +149,12 @@ fn confirm_case(
 ) -> Result<ControlFlow<Exit, Answer>, (Exit, String)> {
     let bad = |error| (Exit::BadInput, error);
     let mut base = Scenario::parse(&case.run).map_err(bad)?;
-    if let Some(option) = base.args.opt.iter().find(|option| option.ends_with("=***")) {
-        return Err(bad(format!(
-            "the case has `--opt {option}`; replace the stars in its file by the secret"
-        )));
+    give_again(&mut base.args.opt)
+        .map_err(|error| bad(format!("{error}, or replace the stars in the case's file")))?;
+    if base.args.client.as_ref().is_some_and(|command| command.contains(STARS)) {
+        return Err(bad(
+            "the --client of the case had a secret; replace the stars in the case's file".to_owned()
+        ));
     }
     base.args.out.clone_from(&args.out);
     if args.without_bugs {

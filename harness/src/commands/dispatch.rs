@@ -33,6 +33,10 @@ pub fn main() -> ExitCode {
             return exit.into();
         }
     };
+    // An agent starts itself again with its own arguments.
+    if !matches!(command, Command::Agent(_) | Command::Sidecar(_) | Command::Node(_)) {
+        crate::engine::secrets::hide_own_arguments();
+    }
     match command {
         Command::Run(args) => run::command(&args),
         Command::Suite(args) => suite::command(&args),

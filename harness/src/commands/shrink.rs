@@ -24,7 +24,7 @@ pub fn shrink(args: &ShrinkArgs) -> Exit {
         Ok(run) => run,
         Err(error) => return print_error(Exit::BadInput, &error),
     };
-    let start = match Start::read(&run, args.anomaly.as_deref(), &[]) {
+    let start = match Start::read(&run, args.anomaly.as_deref(), None) {
         Ok(start) => start,
         Err(error) => return print_error(Exit::BadInput, &error),
     };

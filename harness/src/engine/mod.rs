@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `perform` | **start here**: the one function that performs a run |
 //! | `flags` | the flags that describe a run |
-//! | `lookup`, `secrets` | finds targets and workloads by name; masks passwords in arguments |
+//! | `lookup`, `secrets` | finds targets and workloads by name; masks the secrets of a run |
 //! | `file_kind` | tells suite files from target files |
 //! | `plan` | the validated settings of a run; `plan.json` |
 //! | `patience` | the longer waits that a hunt grants its runs |

@@ -19,6 +19,7 @@ mod record;
 mod replayed_clients;
 mod resilience;
 mod scenarios;
+mod secret_values;
 mod simulated;
 pub(crate) mod steady;
 mod unsandboxed;
@@ -36,7 +37,6 @@ use results::internal::{Limit, LogRules, TimeoutScope};
 use targets::TargetOptions;
 use targets::adapter::Adapter;
 use targets::adapter::secrets::{self, Referred};
-use targets::endpoints::redact;
 use targets::internal::Availability;
 use targets::target::Contact;
 use workloads::{Capability, Workload, WorkloadOptions};
@@ -46,9 +46,9 @@ use super::lookup::{PlanError, log_rules};
 use crate::engine::backend::{Backend, BackendKind};
 use crate::engine::flags::defaults::{backend_kind, default_nodes};
 use crate::engine::flags::opt_file::OptFile;
-use crate::engine::flags::shell::{quote, shell_words};
 use crate::engine::flags::{RunArgs, rerun};
-use crate::engine::secrets::{Secrets, mask_secret};
+use crate::engine::secrets::custody::Precautions;
+use crate::engine::secrets::{Secrets, given};
 use crate::engine::workload_file::Custom;
 use crate::faults::{FaultClass, Schedule, Step};
 use endpoints::Servers;
@@ -105,6 +105,8 @@ pub(crate) struct Plan {
     pub(crate) options: TargetOptions,
     /// Where the secret options that were given as `env:NAME` or `file:PATH` came from. `options` has the secrets.
     pub(crate) referred: Vec<Referred>,
+    /// What protects its files, once the run is prepared.
+    pub(crate) precautions: Precautions,
     /// The timeout for one operation.
     pub(crate) op_timeout: Duration,
     /// The time allowed for recovery after healing.
@@ -347,13 +349,12 @@ impl Plan {
         };
         let host_name_warning =
             host_names::warning(&backend, has_programs).filter(|_| target.about().uses_host_names);
-        let rerun = rerun_command(program, typed_args, target.as_ref(), seed);
         let initial = initial::for_run(args, &args.initial, workload.as_ref())?;
         let may_stop = !args.keep_going && capabilities.can_end_early();
         let backoff = backoff::allowance(capabilities, &fault_plan.classes, args.time_limit);
         let lacking =
             (backend_kind == BackendKind::Loopback).then(|| faults::refusal::needs_sandbox(&fault_plan));
-        let plan = Plan {
+        let mut plan = Plan {
             resilience,
             stop_at: may_stop.then(|| args.stop_at.clone()),
             log_rules: LogRules {
@@ -386,6 +387,7 @@ impl Plan {
             seed,
             options,
             referred,
+            precautions: Precautions::default(),
             op_timeout: args.op_timeout,
             recovery_limit: args.recovery_limit.saturating_add(backoff),
             gathers_evidence: !capabilities.has_virtual_time(),
@@ -395,7 +397,7 @@ impl Plan {
             claims_optional_roles,
             check_limit: args.check_limit,
             out: args.out.clone(),
-            rerun,
+            rerun: String::new(),
             initial,
             client,
             endpoints: contact.addresses,
@@ -418,6 +420,7 @@ impl Plan {
             sequences,
             driven: None,
         };
+        plan.rerun = plan.rerun_command(program, typed_args);
         plan.suit_sandbox(lacking.flatten())
     }
 
@@ -444,15 +447,6 @@ impl Plan {
     pub(crate) fn class_names(&self) -> Vec<&'static str> {
         let others = self.named_fault_classes.iter().filter(|class| !self.fault_classes.contains(class));
         self.fault_classes.iter().chain(others).map(|class| class.name()).collect()
-    }
-
-    /// Returns the values of the secret options.
-    pub(crate) fn secrets(&self) -> Vec<&str> {
-        let options = self.target.options();
-        let is_secret = |name: &str| options.iter().any(|option| option.secret && option.name == name);
-        let secrets =
-            self.options.options.iter().filter(|(name, value)| is_secret(name) && !value.is_empty());
-        secrets.map(|(_, value)| value.as_str()).collect()
     }
 
     /// Returns the number of nodes that serve clients. They are the first nodes.
@@ -512,15 +506,7 @@ fn target_options(
         TargetOptions { bugs: args.bug.clone(), options, nodes, seed, op_timeout: args.op_timeout };
     let referred = secrets::resolve(target, &mut options).map_err(|error| PlanError::Bad(error.reason))?;
     // The error of a template can quote what it has rendered.
-    let masked = |reason: &str| Secrets::of_referred(&referred, &options).mask(reason);
+    let masked = |reason: &str| Secrets::new(&given::in_options(target, &options)).mask(reason);
     target.validate(&options).map_err(|error| PlanError::Bad(masked(&error.reason)))?;
     Ok((options, referred))
-}
-
-/// Returns the shell command that repeats the run, with its seed and without secrets.
-fn rerun_command(program: &str, args: &RunArgs, target: &dyn Adapter, seed: u64) -> String {
-    let opt = args.opt.iter().map(|option| mask_secret(target, option)).collect();
-    let endpoint = args.endpoint.iter().map(|endpoint| redact(endpoint)).collect();
-    let args = RunArgs { seed: Some(seed), opt, endpoint, ..args.clone() };
-    format!("{} run {}", quote(program), shell_words(&rerun::arguments(&args)))
 }

@@ -1,98 +1,141 @@
-//! Masks the secrets in the arguments of a run, wherever they are stored or shown, and those that its setup creates.
+//! The secrets of a run: one set, which is masked in all that the run prints or stores.
 //!
-//! The run's files are masked before the check, so no fingerprint contains a secret. Only the process of a run
-//! knows the secrets from its setup.
+//! | module | contents |
+//! |---|---|
+//! | `given`, `deployed` | find the secrets in options and variables, and in containers and pods |
+//! | `arguments` | masks them in command lines |
+//! | `files` | masks them in files |
+//! | `custody`, `caretaker` | protect the files of a run until they are masked, also if the run is killed |
+//!
+//! The record is masked before the check, so no fingerprint contains a secret, and a later check sees the same text.
+//! Masking must not change the verdict, so each secret has a [`Reach`].
 
+mod arguments;
+pub(crate) mod caretaker;
+pub(crate) mod custody;
 pub(crate) mod deployed;
+mod files;
 pub(crate) mod given;
 
+use std::collections::BTreeMap;
 use std::error::Error;
-use std::fs::{self, File};
-use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, PermissionsExt};
-use std::path::Path;
 
 use aho_corasick::AhoCorasick;
 use checkers::{Event, Value};
-use results::internal::MESSAGES;
-use serving::stepped::EVENTS;
-use targets::TargetOptions;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 use targets::adapter::Adapter;
-use targets::adapter::secrets::{Reference, Referred};
-use targets::endpoints::redact;
+use targets::adapter::secrets::{Reference, is_common};
 use targets::internal::attached::DeploymentSecrets;
-use targets::internal::{holds_assertions, spellings};
+use targets::internal::{is_switch, spellings};
 
-use crate::engine::compose_overview::is_compose_file;
-use crate::engine::lookup::target_by_name;
+pub(crate) use arguments::{
+    STARS, give_again, hide_own_arguments, mask_command, mask_secret, mask_text, mask_urls,
+};
+pub use arguments::{message_without_secrets, without_secrets};
 
-/// Larger than any spelling of a secret.
-const CHUNK_BYTES: usize = 1 << 20;
+/// So many bytes count as the secret, because a long message may be cut off within it.
 const TELLING_BYTES: usize = 12;
-/// Enough for an ordinary word with the name before it.
-const NAMED_WORD_BYTES: usize = 256;
-/// A shorter value would also match ordinary text.
-pub(crate) const MIN_SECRET_BYTES: usize = 6;
+/// A shorter value is also a part of many words.
+const DISTINCT_BYTES: usize = 6;
+/// A shorter value is also a key or a value of many workloads.
+const MIN_BYTES: usize = 3;
+/// How the name of a secret ends, in lower case.
+const NAME_ENDINGS: [&str; 9] =
+    ["password", "passwd", "pass", "pwd", "secret", "token", "auth", "key", "pin"];
+/// What can stand between the name and the value.
+const JOINERS: &[u8] = b"=: \t\"'\\";
 /// The fields of the nemesis's events that can quote a server.
 const QUOTING_FIELDS: [&str; 8] = ["log_tail", "what", "status", "text", "reason", "error", "line", "values"];
 
-/// Secrets in each spelling. A run removes them before its check, a report, a suite or a hunt reads its record.
+/// Where a secret is masked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum Reach {
+    /// In a URL, and after a name such as `password=`. Elsewhere it is an ordinary word or number.
+    Named,
+    /// Wherever it is a whole word.
+    Word,
+    /// In every text, but not in the fields of a record, where it could be a name or a number of the run's own.
+    Text,
+    /// Also in those fields, such as the values that clients have read.
+    Everywhere,
+}
+
+impl Reach {
+    fn of(secret: &str) -> Self {
+        let is_number = secret.bytes().all(|byte| byte.is_ascii_digit());
+        let may_be_name = secret.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
+        match secret.len() {
+            _ if is_common(secret) => Reach::Named,
+            ..DISTINCT_BYTES if is_number => Reach::Named,
+            ..DISTINCT_BYTES => Reach::Word,
+            length if is_number || may_be_name && length < TELLING_BYTES => Reach::Text,
+            _ => Reach::Everywhere,
+        }
+    }
+}
+
+type Values = BTreeMap<String, Reach>;
+
+/// A set of secrets.
 #[derive(Clone, Default)]
 pub(crate) struct Secrets {
-    spellings: Vec<String>,
+    values: Values,
+    spellings: Vec<(String, Reach)>,
     /// Finds their starts in one pass, since scenarios can create hundreds of tokens.
     starts: Option<AhoCorasick>,
-    /// The passwords of a deployment that are ordinary words. They are masked only where they stand as secrets.
-    words: Vec<String>,
 }
 
 impl Secrets {
-    /// Returns those that the setup of a cluster has created. Only the process of the run knows them.
-    pub(crate) fn of_setup(target: &dyn Adapter) -> Self {
-        let secrets = target.capabilities().formation.map(|it| it.setup_secrets()).unwrap_or_default();
-        let tokens = target.capabilities().own_requests.map(|it| it.tokens()).unwrap_or_default();
-        Self::new(&Vec::from_iter(secrets.into_values().chain(tokens)))
-    }
-
-    /// Returns those that were read from a variable or a file. The user keeps them out of every other file, so a run
-    /// masks them in the servers' configuration and data too.
-    pub(crate) fn of_referred(referred: &[Referred], options: &TargetOptions) -> Self {
-        let is_referred = |name: &String| referred.iter().any(|referred| referred.option == *name);
-        let values = options.options.iter().filter(|(name, _)| is_referred(name));
-        Self::new(&Vec::from_iter(values.map(|(_, value)| value.clone())))
-    }
-
-    /// Adds the secrets of `other`.
-    pub(crate) fn and(mut self, other: Secrets) -> Self {
-        self.spellings.extend(other.spellings);
-        self.words.extend(other.words);
-        self.sorted()
-    }
-
-    /// Puts the longest first, because one secret may contain another.
-    fn sorted(mut self) -> Self {
-        self.spellings.sort_by(|one, other| (other.len(), other).cmp(&(one.len(), one)));
-        self.spellings.dedup();
-        let starts = self.spellings.iter().map(|secret| telling_start(secret));
-        self.starts =
-            self.spellings.first().map(|_| AhoCorasick::new(starts).expect("fewer than 2^31 states"));
-        self
-    }
-
     pub(crate) fn new(values: &[String]) -> Self {
-        let long = values.iter().filter(|value| value.len() >= MIN_SECRET_BYTES);
-        Secrets { spellings: long.flat_map(|value| spellings(value)).collect(), ..Secrets::default() }
-            .sorted()
+        Self::among(values, &[])
     }
 
-    pub(crate) fn of_deployment(secrets: &DeploymentSecrets) -> Self {
-        let distinct = Secrets::new(&Vec::from_iter(secrets.distinct.iter().cloned()));
-        Secrets { words: secrets.ordinary.iter().cloned().collect(), ..distinct }
+    /// `public` are the names and texts that the run itself uses, and that must stay readable.
+    pub(crate) fn among(values: &[String], public: &[&str]) -> Self {
+        let reach = |secret: &str| {
+            if public.iter().any(|text| text.contains(secret)) { Reach::Named } else { Reach::of(secret) }
+        };
+        let secrets = values.iter().filter(|value| value.len() >= MIN_BYTES && !is_switch(value));
+        Self::of_values(secrets.map(|secret| (secret.clone(), reach(secret))).collect())
     }
 
-    fn is_empty(&self) -> bool {
-        self.spellings.is_empty() && self.words.is_empty()
+    fn of_values(values: Values) -> Self {
+        let spelled = values
+            .iter()
+            .flat_map(|(secret, reach)| spellings(secret).into_iter().map(|text| (text, *reach)));
+        let spellings: Vec<(String, Reach)> = spelled.collect();
+        let starts = spellings.iter().map(|(secret, _)| telling_start(secret));
+        let starts = spellings.first().map(|_| AhoCorasick::new(starts).expect("fewer than 2^31 states"));
+        Secrets { values, spellings, starts }
+    }
+
+    /// Adds those of containers and pods.
+    fn with_deployed(&self, deployed: &DeploymentSecrets) -> Self {
+        let mut values = self.values.clone();
+        values.extend(deployed.distinct.iter().map(|secret| (secret.clone(), Reach::of(secret))));
+        values.extend(deployed.ordinary.iter().map(|secret| (secret.clone(), Reach::Named)));
+        self.changed_to(values)
+    }
+
+    /// Adds those that the setup and the logins of a cluster have created so far.
+    fn with_created(&self, target: &dyn Adapter) -> Self {
+        let capabilities = target.capabilities();
+        let of_setup = capabilities.formation.map(|formation| formation.setup_secrets()).unwrap_or_default();
+        let tokens = capabilities.own_requests.map(|requests| requests.tokens()).unwrap_or_default();
+        let created = of_setup.into_values().chain(tokens).filter(|secret| secret.len() >= DISTINCT_BYTES);
+        let mut values = self.values.clone();
+        values.extend(created.map(|secret| (secret, Reach::Everywhere)));
+        self.changed_to(values)
+    }
+
+    fn changed_to(&self, values: Values) -> Self {
+        if values == self.values { self.clone() } else { Self::of_values(values) }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.values.is_empty()
     }
 
     /// An error without a secret keeps its type.
@@ -102,18 +145,48 @@ impl Secrets {
         if masked == text { error } else { masked.into() }
     }
 
+    /// Replaces each secret by three stars.
     pub(crate) fn mask(&self, text: &str) -> String {
-        self.starred(&self.spellings.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***")))
+        replaced(text, self.find(text.as_bytes(), Reach::Named))
     }
 
     /// Replaces each secret by as many stars, as in a masked file.
     pub(crate) fn starred(&self, text: &str) -> String {
-        let mut bytes = text.as_bytes().to_vec();
-        self.find(text.as_bytes()).into_iter().for_each(|place| bytes[place].fill(b'*'));
-        String::from_utf8_lossy(&bytes).into_owned()
+        String::from_utf8_lossy(&starred(text.as_bytes(), self.find(text.as_bytes(), Reach::Named)))
+            .into_owned()
     }
 
-    /// Masks the texts that an event quotes. The values of clients stay, because the checkers judge them.
+    /// Masks the value of `name=value`. A reference to a secret stays usable.
+    pub(crate) fn mask_option(&self, option: &str) -> String {
+        match option.split_once('=') {
+            Some((name, value)) if Reference::parse(value).is_none() => {
+                format!("{name}={}", self.mask(value))
+            }
+            _ => self.mask_field(option),
+        }
+    }
+
+    /// Masks a field that a later check reads.
+    pub(crate) fn mask_field(&self, text: &str) -> String {
+        replaced(text, self.find(text.as_bytes(), Reach::Everywhere))
+    }
+
+    /// Masks all such fields of a value.
+    pub(crate) fn mask_fields(&self, json: &mut Json) {
+        match json {
+            Json::String(text) => *text = self.mask_field(text),
+            Json::Array(items) => items.iter_mut().for_each(|item| self.mask_fields(item)),
+            Json::Object(fields) => fields.values_mut().for_each(|field| self.mask_fields(field)),
+            _ => {}
+        }
+    }
+
+    /// Returns whether a file of settings has a secret.
+    pub(crate) fn are_in_settings(&self, content: &[u8]) -> bool {
+        !self.find_in_settings(content).is_empty()
+    }
+
+    /// Masks the texts that an event quotes. The values of clients stay until the end, because generators use them.
     pub(crate) fn mask_event(&self, event: &mut Event) {
         if self.is_empty() {
             return;
@@ -142,176 +215,83 @@ impl Secrets {
         }
     }
 
-    /// Masks the logs, assertions, messages and events of a run. The servers' data and configuration stay usable.
-    ///
-    /// # Errors
-    /// Names a file that may still have a secret.
-    pub(crate) fn mask_record(&self, run: &Path, nodes: &[String]) -> io::Result<()> {
-        let node_dirs = nodes.iter().map(|node| run.join(results::store::file::NODES).join(node));
-        let dirs = node_dirs.chain([run.to_owned()]).filter(|_| !self.is_empty());
-        let mut result = Ok(());
-        for entry in dirs.flat_map(fs::read_dir).flatten().flatten() {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            let is_record =
-                name.ends_with(".log") || name == MESSAGES || name == EVENTS || holds_assertions(&name);
-            if is_record && entry.file_type().is_ok_and(|kind| kind.is_file()) {
-                let path = entry.path();
-                result =
-                    result.and(self.mask_file(&path).map_err(|error| io::Error::other(failed(&path, error))));
-            }
-        }
-        result
+    /// Returns where the secrets of at least this reach are, or their starts.
+    fn find(&self, bytes: &[u8], least: Reach) -> Vec<Range<usize>> {
+        self.places(bytes, |reach, place| match reach {
+            _ if reach < least => false,
+            Reach::Named => is_named(bytes, place),
+            Reach::Word => is_word(bytes, place),
+            Reach::Text | Reach::Everywhere => true,
+        })
     }
 
-    /// Replaces the secrets in every file below `dir` by as many stars, so that positions in logs stay right.
-    ///
-    /// # Errors
-    /// Names a file that may still have a secret. The other files are masked nevertheless.
-    pub(crate) fn mask_files(&self, dir: &Path) -> Result<(), String> {
-        if self.is_empty() {
-            return Ok(());
-        }
-        let mut result = Ok(());
-        for entry in dir.read_dir().map_err(|error| failed(dir, error))?.flatten() {
-            // A link may lead out of the run's directory.
-            let masked = match (entry.path(), entry.file_type()) {
-                (path, Ok(kind)) if kind.is_dir() => self.mask_files(&path),
-                (path, Ok(kind)) if kind.is_file() => {
-                    self.mask_file(&path).map_err(|error| failed(&path, error))
-                }
-                _ => Ok(()),
-            };
-            result = result.and(masked);
-        }
-        result
+    /// Settings can have a secret in any position, and no verdict depends on them.
+    fn find_in_settings(&self, bytes: &[u8]) -> Vec<Range<usize>> {
+        self.places(bytes, |reach, place| reach >= Reach::Text || is_word(bytes, place))
     }
 
-    fn mask_file(&self, path: &Path) -> io::Result<()> {
-        let file = File::open(path)?;
-        let length = file.metadata()?.len();
-        let overlap = self.spellings.first().map_or(0, String::len).max(NAMED_WORD_BYTES);
-        for from in (0..length).step_by(CHUNK_BYTES) {
-            let mut bytes = vec![0; (length - from).min((CHUNK_BYTES + overlap) as u64) as usize];
-            file.read_exact_at(&mut bytes, from)?;
-            let mut found = self.find(&bytes);
-            // These have the user's own fields and numbers, and no verdict depends on them.
-            let is_events = path.ends_with(EVENTS);
-            if !is_events && path.extension().is_some_and(|it| it == "json" || it == "jsonl") {
-                found.retain(|place| !is_json_structure(&bytes, place));
-            }
-            if !found.is_empty() {
-                // The next chunk has the whole of a secret that begins in the overlap.
-                found.retain(|place| place.start < CHUNK_BYTES || place.end < bytes.len());
-                for place in found {
-                    let must_stay_a_number = is_events && bytes[place.clone()].iter().all(u8::is_ascii_digit);
-                    bytes[place].fill(if must_stay_a_number { b'1' } else { b'*' });
-                }
-                // Servers often make a file with a key read-only.
-                let mode = file.metadata()?.permissions().mode();
-                fs::set_permissions(path, fs::Permissions::from_mode(mode | 0o200))?;
-                File::options().write(true).open(path)?.write_all_at(&bytes, from)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns where the secrets or their starts are. Spellings share their start, so none is masked before all are found.
-    fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
-        let mut places = Vec::from_iter(self.words.iter().flat_map(|word| deployed::places_of(word, bytes)));
+    /// Spellings share their start, so none is masked before all are found.
+    fn places(&self, bytes: &[u8], counts: impl Fn(Reach, &Range<usize>) -> bool) -> Vec<Range<usize>> {
+        let mut places = Vec::new();
         for found in self.starts.iter().flat_map(|starts| starts.find_overlapping_iter(bytes)) {
-            let secret = &self.spellings[found.pattern().as_usize()];
+            let (secret, reach) = &self.spellings[found.pattern().as_usize()];
             let at = found.start();
             let same =
                 bytes[at..].iter().zip(secret.bytes()).take_while(|(one, other)| **one == *other).count();
             let part = &secret[..secret.floor_char_boundary(same)];
             // The last backslash may begin an escape in JSON, and the last quote may end the string.
             let length = if same < secret.len() { part.trim_end_matches(['\\', '"']).len() } else { same };
-            places.push(at..at + length);
+            let place = at..at + length;
+            if counts(*reach, &place) {
+                places.push(place);
+            }
         }
         places
     }
 }
 
-fn failed(path: &Path, error: impl std::fmt::Display) -> String {
-    format!("cannot remove the secrets from {}: {error}; delete it", path.display())
-}
-
-/// Returns whether a match is the name of a field or part of a number, where stars would damage the file.
-fn is_json_structure(bytes: &[u8], place: &Range<usize>) -> bool {
-    let line = bytes[..place.start].rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
-    if bytes[place.clone()].iter().all(u8::is_ascii_digit) {
-        let before = line.iter().rposition(|byte| !byte.is_ascii_digit() && !b" ,.-[]".contains(byte));
-        return before.is_none_or(|at| line[..=at].ends_with(b"\":") && !line[..=at].ends_with(b"\\\":"));
-    }
-    line.ends_with(b"\"") && bytes[place.end..].starts_with(b"\":")
-}
-
-/// Returns the part of a secret that counts as the secret, because a long message may be cut off within it.
 fn telling_start(secret: &str) -> &str {
-    secret.get(..TELLING_BYTES).unwrap_or(secret)
+    secret.get(..TELLING_BYTES).filter(|start| !is_common(start)).unwrap_or(secret)
 }
 
-/// Returns `option` (`name=value`) with the value masked if it is a secret.
-pub(crate) fn mask_secret(target: &dyn Adapter, option: &str) -> String {
-    let (name, value) = option.split_once('=').unwrap_or((option, ""));
-    let is_secret = target.options().iter().any(|option| option.name == name && option.secret);
-    // A reference to a secret is not itself secret.
-    if is_secret && Reference::parse(value).is_none() { format!("{name}=***") } else { mask_urls(option) }
+fn is_word(bytes: &[u8], place: &Range<usize>) -> bool {
+    // An escaped line break ends with a letter.
+    let before = &bytes[..place.start];
+    let begins = !before.last().is_some_and(u8::is_ascii_alphanumeric) || before.ends_with(b"\\n");
+    begins && !bytes.get(place.end).is_some_and(u8::is_ascii_alphanumeric)
 }
 
-/// Masks the passwords of the URLs in a text, such as a command.
-pub(crate) fn mask_urls(text: &str) -> String {
-    let mask = |word: &str| {
-        let Some((before, _)) = word.split_once("://") else { return word.to_owned() };
-        let start = before.trim_end_matches(|c: char| c.is_ascii_alphabetic()).len();
-        let url = word[start..].trim_end();
-        format!("{}{}{}", &word[..start], redact(url), &word[start + url.len()..])
+/// Returns whether a word stands as a secret: in a URL, or after a name such as `password=`.
+fn is_named(bytes: &[u8], place: &Range<usize>) -> bool {
+    let before = &bytes[..place.start];
+    let after = &bytes[place.end..];
+    let name_end = before.iter().rposition(|byte| !JOINERS.contains(byte)).map_or(0, |at| at + 1);
+    let (name, joiner) = before.split_at(name_end);
+    let has_ending = |ending: &&str| {
+        name[name.len().saturating_sub(ending.len())..].eq_ignore_ascii_case(ending.as_bytes())
     };
-    text.split_inclusive(char::is_whitespace).map(mask).collect()
+    let goes_on = after.first().is_some_and(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(byte));
+    !joiner.is_empty() && NAME_ENDINGS.iter().any(has_ending) && !goes_on
+        || before.ends_with(b":") && after.starts_with(b"@")
 }
 
-/// Returns the arguments of a run with passwords and the values of secret options masked.
-pub fn without_secrets(words: &[String]) -> Vec<String> {
-    mask_words(
-        words
-            .iter()
-            .filter(|name| !is_compose_file(name))
-            .find_map(|name| target_by_name(name).ok())
-            .as_deref(),
-        words,
-    )
+fn starred(bytes: &[u8], places: Vec<Range<usize>>) -> Vec<u8> {
+    let mut bytes = bytes.to_vec();
+    places.into_iter().for_each(|place| bytes[place].fill(b'*'));
+    bytes
 }
 
-/// Like [`without_secrets`], for a known target or none.
-fn mask_words(target: Option<&dyn Adapter>, words: &[String]) -> Vec<String> {
-    let mask = |flag: &str, text: &str| match (flag, text.split_once('='), target) {
-        ("--endpoint", ..) if !text.starts_with('-') => redact(text),
-        ("--opt", Some((_, value)), _) if Reference::parse(value).is_some() => text.to_owned(),
-        // `--endpoint` adds these options, which the target itself does not declare.
-        ("--opt", Some((name @ ("password" | "sentinel-password"), _)), _) => format!("{name}=***"),
-        ("--opt", _, Some(target)) => mask_secret(target, text),
-        _ => mask_urls(text),
-    };
-    let previous = [""].into_iter().chain(words.iter().map(String::as_str));
-    let masked = words.iter().zip(previous).map(|(word, previous)| match word.split_once('=') {
-        Some((flag @ ("--opt" | "--endpoint"), value)) => format!("{flag}={}", mask(flag, value)),
-        _ => mask(previous, word),
-    });
-    masked.collect()
-}
-
-/// Masks the secrets in arguments that are written as one text. Without any, the text stays as it is.
-pub(crate) fn mask_command(text: &str) -> String {
-    let closed = ["", "'", "\""].iter().find_map(|quote| shlex::split(&format!("{text}{quote}")));
-    let words = closed.unwrap_or_else(|| text.split_whitespace().map(str::to_owned).collect());
-    let masked = mask_words(None, &words);
-    if masked == words { text.to_owned() } else { masked.join(" ") }
-}
-
-/// Masks the secrets of the arguments `words` in a message that may quote them.
-pub fn message_without_secrets(message: &str, words: &[String]) -> String {
-    let changed = words.iter().zip(mask_words(None, words)).filter(|(word, masked)| *word != masked);
-    mask_urls(&changed.fold(message.to_owned(), |message, (word, masked)| message.replace(word, &masked)))
+fn replaced(text: &str, mut places: Vec<Range<usize>>) -> String {
+    places.sort_by_key(|place| place.start);
+    let mut masked = String::new();
+    let mut done = 0;
+    for place in places {
+        if place.start >= done {
+            masked.extend([&text[done..place.start], STARS]);
+        }
+        done = done.max(place.end);
+    }
+    masked + &text[done..]
 }
 
 #[cfg(test)]
@@ -342,7 +322,7 @@ mod tests {
     #[test]
     fn an_ordinary_word_is_masked_only_where_it_stands_as_a_secret() {
         let secrets = DeploymentSecrets { ordinary: ["postgres".to_owned()].into(), ..Default::default() };
-        let masked = |text: &str| Secrets::of_deployment(&secrets).starred(text);
+        let masked = |text: &str| Secrets::default().with_deployed(&secrets).starred(text);
         assert_eq!(
             masked("postgres://postgres:postgres@db/postgres"),
             "postgres://postgres:********@db/postgres"
@@ -354,12 +334,31 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_field_names_in_json_stay() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join(MESSAGES);
-        fs::write(&path, r#"{"time":91234567,"after":[1,123456],"message":"pin: 123456 message"}"#).unwrap();
-        Secrets::new(&["123456", "message"].map(str::to_owned)).mask_record(dir.path(), &[]).unwrap();
-        let masked = fs::read_to_string(path).unwrap();
-        assert_eq!(masked, r#"{"time":91234567,"after":[1,123456],"message":"pin: ****** *******"}"#);
+    fn a_short_secret_is_masked_as_a_word_and_a_short_number_after_its_name() {
+        let secrets = Secrets::new(&["x7Kq", "503", "yes"].map(str::to_owned));
+        assert_eq!(secrets.mask("got x7Kq for ax7Kqb"), "got *** for ax7Kqb");
+        assert_eq!(secrets.mask("status 503 for pin=503, auth=yes"), "status 503 for pin=***, auth=yes");
+    }
+
+    #[test]
+    fn no_word_of_a_failure_is_masked_because_it_is_also_a_secret() {
+        for line in [
+            "thread 'main' panicked at",
+            "panic: runtime error: index out of bounds",
+            "Traceback (most recent call last):",
+            "AddressSanitizer: segmentation fault",
+            "Assertion failed: connection refused",
+            "429 too many requests",
+            "the ledger is negative",
+        ] {
+            for word in
+                line.split(|c: char| !c.is_alphanumeric()).filter(|word| !["main", "out"].contains(word))
+            {
+                let secrets = Secrets::among(&[word.to_owned()], &["the ledger is negative"]);
+                assert_eq!(secrets.starred(line), line, "{word}");
+            }
+        }
+        let secrets = Secrets::new(&["authentication-4711".to_owned()]);
+        assert_eq!(secrets.mask("authentication with authentication-4711"), "authentication with ***");
     }
 }

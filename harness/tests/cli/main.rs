@@ -99,6 +99,7 @@ mod membership;
 mod model_programs;
 mod nodes;
 mod other_tools;
+mod other_users;
 #[path = "../../../checkers/tests/suite/outside.rs"]
 mod outside;
 mod pacing;
@@ -110,6 +111,7 @@ mod restricted_namespaces;
 mod resume;
 mod run;
 mod scaffold;
+mod secret_files;
 mod secret_options;
 mod serve;
 mod servers;

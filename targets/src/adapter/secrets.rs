@@ -1,14 +1,46 @@
 //! Reads the values of secret options that are given as `env:NAME` or `file:PATH`.
 //!
 //! A plan does this once, so every client, server and backend gets the secret itself.
+//!
+//! It also knows the secrets that are ordinary words, which a run cannot mask everywhere.
 
 use std::env::VarError;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::Adapter;
+use crate::clients::product::Product;
 use crate::io::user_file::{self, CONFIG_MIB};
 use crate::types::{OptionError, TargetOptions};
+
+/// Usual passwords that are also words of logs and results.
+const COMMON_WORDS: &str = "password passwd secret example changeme default admin administrator \
+    bitnami docker database master replica replication replicator primary \
+    secondary cluster server client sentinel testing development production localhost system public private required \
+    enabled disabled unknown invalid failed stormglass";
+/// The words by which a log or an error is judged.
+const JUDGED_WORDS: &str = "panicked fatal warning data race thread assertionerror failed addresssanitizer \
+    threadsanitizer runtimeerror traceback most recent call last exceptiongroup unhandled uncaught callback occurred \
+    never retrieved process caused during handling terminated signal segmentation fault aborted illegal floating exited \
+    status code killed worker python node.js java index bounds keyerror nameerror typeerror valueerror indexerror \
+    attributeerror oserror timeouterror connectionerror connections refused reset closed canceled cancelled writing \
+    body broken pipe disconnected socket.timeout timed deadline exceeded network transport heartbeat unavailable \
+    unreachable unexpectedly stream rate limit too many requests quota large maximum full space memory readonly \
+    loading denied unauthorized forbidden authentication conflict deadlock leader etcdserver sqlstate http gave";
+
+/// Returns whether masking this secret everywhere could hide what a verdict depends on.
+pub(crate) fn is_judged(secret: &str) -> bool {
+    let lower = secret.to_lowercase();
+    lower.split([' ', ':']).all(|part| JUDGED_WORDS.contains(part))
+}
+
+/// Returns whether a secret also occurs in logs as an ordinary word, or as a part of one.
+pub fn is_common(secret: &str) -> bool {
+    let lower = secret.to_lowercase();
+    is_judged(secret)
+        || COMMON_WORDS.split_whitespace().any(|word| word.contains(&lower))
+        || Product::all().any(|product| product.has_name_with(&lower))
+}
 
 /// Where a secret is. This is not secret itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -46,9 +46,9 @@ impl Greeting {
 pub(super) struct Secrets(Vec<String>);
 
 impl Secrets {
-    /// Adds a secret in each spelling that the greeting has.
+    /// Adds a secret in each spelling that the greeting has. The run masks an ordinary word only where it stands as a secret.
     pub(super) fn add(&mut self, secret: &str) {
-        if !secret.is_empty() {
+        if !crate::adapter::secrets::is_judged(secret) {
             self.0.extend(spellings(secret));
         }
     }

@@ -36,7 +36,9 @@ fn values(name: &str, field: &Field, options: &[OptionDefinition]) -> Result<Vec
         return error(format!("there is no option `{name}`; define it in [options]"));
     };
     if option.secret {
-        return error(format!("`{name}` is secret, so a finding could not state its value; remove it"));
+        return error(format!(
+            "`{name}` is secret, so a finding could not state its value; remove it, or give the option secret = false"
+        ));
     }
     let values = field.words()?;
     match values.iter().find(|value| !option.values.is_empty() && option.listed(value).is_none()) {

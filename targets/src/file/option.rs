@@ -5,6 +5,7 @@ use std::path::Path;
 use workloads::internal::{Field, FileError};
 
 use crate::adapter::secrets::Referred;
+use crate::types::masking::is_secret_option;
 
 /// An option that `--opt` sets.
 #[derive(Debug)]
@@ -42,8 +43,9 @@ pub(super) fn read(name: &str, field: &Field) -> Result<OptionDefinition, FileEr
     let name = name.to_owned();
     if !field.is_table() {
         let default = field.word()?;
-        let summary = format!("default: `{default}`");
-        return Ok(OptionDefinition { name, summary, default, values: Vec::new(), secret: false });
+        let secret = is_secret_option(&name, &default);
+        let summary = describe(&default, secret);
+        return Ok(OptionDefinition { name, summary, default, values: Vec::new(), secret });
     }
     let table = field.table(&["default", "values", "summary", "secret"])?;
     let default_field = table.required("default", "set it to the value to use without --opt")?;
@@ -53,10 +55,14 @@ pub(super) fn read(name: &str, field: &Field) -> Result<OptionDefinition, FileEr
         return Err(default_field.at.error(format!("the default `{default}` is not listed in `values`")));
     }
     let mut summary = table.text_of("summary")?.map(|text| format!("{}; ", text.text)).unwrap_or_default();
-    let secret = table.flag_or("secret", false)?;
-    summary.push_str(&if secret { "secret".to_owned() } else { format!("default: `{default}`") });
+    let secret = table.flag_or("secret", values.is_empty() && is_secret_option(&name, &default))?;
+    summary.push_str(&describe(&default, secret));
     if !values.is_empty() {
         summary.push_str(&format!("; values: {}", values.join(", ")));
     }
     Ok(OptionDefinition { name, default, summary, values, secret })
+}
+
+fn describe(default: &str, is_secret: bool) -> String {
+    if is_secret { "secret".to_owned() } else { format!("default: `{default}`") }
 }

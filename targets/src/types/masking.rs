@@ -98,8 +98,37 @@ fn has_secret_part(name: &str) -> bool {
 }
 
 /// Returns whether a variable of a deployment is a secret, whatever its value.
-pub(crate) fn is_secret_name(name: &str) -> bool {
+pub fn is_secret_name(name: &str) -> bool {
     has_secret_part(name) || SECRET_NAMES.iter().any(|ending| name.to_ascii_uppercase().ends_with(ending))
+}
+
+/// Returns whether a value only turns something on or off.
+pub fn is_switch(value: &str) -> bool {
+    ["yes", "no", "true", "false", "on", "off", "none", "null"]
+        .iter()
+        .any(|switch| value.eq_ignore_ascii_case(switch))
+}
+
+/// Returns whether an option of a target file is secret although the file does not say so. Its name decides, as that of
+/// a variable does, unless its default shows that it is a switch or a number.
+pub(crate) fn is_secret_option(name: &str, default: &str) -> bool {
+    let is_placeholder = default == "none" || default.parse::<f64>().is_ok();
+    if is_placeholder {
+        let name = name.to_ascii_lowercase();
+        return name.ends_with("password") || name.ends_with("secret");
+    }
+    is_secret_name(name) && !is_switch(default)
+}
+
+/// Returns whether `name=value` gives a secret, where nothing declares the name. A mere `key` is more often an id.
+pub fn gives_secret(name: &str, value: &str) -> bool {
+    let name = name.to_ascii_uppercase().replace('-', "_");
+    let is_named = has_secret_part(&name)
+        || ["PASSWD", "_PASS", "TOKEN", "API_KEY", "APIKEY", "ACCESS_KEY"]
+            .iter()
+            .any(|ending| name.ends_with(ending));
+    let is_count = value.len() < MIN_INHERITED_SECRET && value.bytes().all(|byte| byte.is_ascii_digit());
+    is_named && !is_count && !is_switch(value)
 }
 
 /// Returns the secret part of a variable or another setting of a deployment, if it appears to have one.
@@ -113,6 +142,23 @@ pub(crate) fn url_encode(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn an_option_is_secret_by_its_name_unless_it_is_a_switch_or_a_number() {
+        for (name, default, is_secret) in [
+            ("db_password", "", true),
+            ("api-token", "dev", true),
+            ("stripe_key", "", true),
+            ("password", "1234", true),
+            ("password_file", "", false),
+            ("use_password", "false", false),
+            ("auth", "none", false),
+            ("hot_key", "5", false),
+            ("keys", "", false),
+        ] {
+            assert_eq!(super::is_secret_option(name, default), is_secret, "{name}");
+        }
+    }
+
     #[test]
     fn a_secret_with_quotes_is_known_in_a_stored_error() {
         let secret = r#"{"key":"a\b"}"#;

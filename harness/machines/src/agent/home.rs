@@ -99,6 +99,11 @@ impl Home {
             return Err(HomeError::Strange(dir));
         }
         let dir = dir.canonicalize().map_err(io_error)?;
+        // Under root, a server may change its own user, and must still reach its files.
+        if !nix::unistd::geteuid().is_root() {
+            let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+            std::fs::set_permissions(&dir, private).map_err(io_error)?;
+        }
         std::fs::create_dir(dir.join(RESERVED)).map_err(io_error)?;
         std::fs::write(dir.join(PID_FILE), "null\n").map_err(io_error)?;
         let host = nix::unistd::gethostname().unwrap_or_default();

@@ -18,18 +18,16 @@ mod relays;
 mod rules;
 
 use std::collections::BTreeSet;
-use std::fs::{self, Permissions};
 use std::io;
 use std::os::linux::net::SocketAddrExt;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{self, UnixDatagram};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use rand::seq::SliceRandom;
-use targets::internal::unsandboxed::{self, Block, Needs, Row};
-use targets::{NodeAddress, RESERVED};
+use targets::NodeAddress;
+use targets::internal::unsandboxed::{Block, Needs, Row};
 use thiserror::Error;
 use tokio::net::TcpSocket;
 use tokio::runtime::{Builder, Runtime};
@@ -47,7 +45,6 @@ use relays::Relays;
 const BLOCKS: std::ops::Range<u8> = 16..255;
 /// The index of the address that no node has.
 const NO_NODE: usize = 200;
-const MAX_CONFIG_BYTES: u64 = 64 << 10;
 
 /// The options of this backend.
 #[derive(Clone)]
@@ -124,7 +121,7 @@ fn reserve_port(block: Block, port: u16) -> io::Result<TcpSocket> {
 /// Creates the nodes, each from its name and its absolute directory.
 ///
 /// # Errors
-/// Fails if no thread can be started, or a directory cannot be made private.
+/// Fails if no thread can be started.
 pub fn create(
     prepared: Prepared,
     nodes: &[(String, PathBuf)],
@@ -133,12 +130,9 @@ pub fn create(
     let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("relays").enable_all().build()?;
     let block = prepared.block;
     let relays = Relays::start(block, nodes.len(), &prepared.options, runtime.handle());
-    let mut keeper = Keeper { runtime: Some(runtime), dirs: Vec::new(), prepared };
+    let keeper = Keeper { runtime: Some(runtime), prepared };
     let mut seats = Vec::new();
     for (at, (name, dir)) in nodes.iter().enumerate() {
-        // Configuration files have the password.
-        keeper.dirs.push((dir.clone(), dir.metadata()?.permissions()));
-        fs::set_permissions(dir, Permissions::from_mode(0o700))?;
         let with_rows = |peer, client| NodeAddress {
             name: name.as_str().into(),
             peer: block.address(peer, at).into(),
@@ -185,8 +179,6 @@ impl Node for RelayedNode {
 
 struct Keeper {
     runtime: Option<Runtime>,
-    /// The directory of each node, with its earlier mode.
-    dirs: Vec<(PathBuf, Permissions)>,
     prepared: Prepared,
 }
 
@@ -195,23 +187,5 @@ impl Teardown for Keeper {}
 impl Drop for Keeper {
     fn drop(&mut self) {
         self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
-        for (dir, mode) in self.dirs.drain(..) {
-            // The password opens nothing any more, so a failure does no harm.
-            let _ = mask_password(&dir);
-            let _ = fs::remove_dir_all(dir.join(RESERVED).join("private"));
-            let _ = fs::set_permissions(dir, mode);
-        }
     }
-}
-
-fn mask_password(dir: &Path) -> io::Result<()> {
-    let Some(password) = unsandboxed::password() else { return Ok(()) };
-    for entry in fs::read_dir(dir)?.flatten() {
-        if entry.metadata().is_ok_and(|it| it.is_file() && it.len() <= MAX_CONFIG_BYTES)
-            && let Some(text) = fs::read_to_string(entry.path()).ok().filter(|text| text.contains(password))
-        {
-            fs::write(entry.path(), text.replace(password, &"*".repeat(password.len())))?;
-        }
-    }
-    Ok(())
 }

@@ -10,6 +10,7 @@
 //! | `kept`, `keep_task` | copies of new clusters, for later runs |
 //! | [`process`] | starts, signals and inspects a server process |
 //! | `host_names`, `user`, `log_relay` | the host name, the user and the log lines of a process |
+//! | [`shelter`] | keeps the files of nodes from other users, and those with secrets out of the results |
 //! | `inbox` | where workers report their jobs |
 //! | `process_tree` | finds all processes of a server |
 //! | `proc_scan`, `socket_table` | read processes and sockets from `/proc` |
@@ -38,6 +39,7 @@ pub mod proc_scan;
 pub mod process;
 pub mod process_tree;
 pub(crate) mod shared_memory;
+pub mod shelter;
 pub(crate) mod socket_table;
 mod throttle;
 mod user;

@@ -46,8 +46,8 @@ use nix::sys::signal::Signal;
 use serde::Serialize;
 use thiserror::Error;
 
-pub use processes::exit_now;
 pub(crate) use processes::name_process;
+pub use processes::{exit_now, replace_command_line};
 
 /// Options for [`enter`].
 #[derive(Debug, Clone, Default)]

@@ -135,7 +135,8 @@ fn become_init(watch: OwnedFd, init: &Init<'_>) -> Result<(), SandboxError> {
     setpgid(Pid::from_raw(0), Pid::from_raw(0)).map_err(SandboxError::system("create a process group"))
 }
 
-fn replace_command_line(text: &[u8]) -> Option<()> {
+/// Overwrites the arguments that `ps` shows, and that `std::env::args` returns. Gives `None` if that is forbidden.
+pub fn replace_command_line(text: &[u8]) -> Option<()> {
     use std::os::unix::fs::FileExt;
     /// Of the fields after the name, in proc_pid_stat(5).
     const ARG_START: usize = 45;

@@ -22,7 +22,6 @@ use crate::drivers::failure_search::shrink::start::Start;
 use crate::drivers::failure_search::shrink::{Best, CrashLoops, Shrinker, case, subject};
 use crate::drivers::suite::rate::Rate;
 use crate::drivers::suite::shrunk::RUN;
-use crate::engine::secrets::Secrets;
 use crate::faults::choice::on_nodes;
 use crate::faults::runner::{KEPT_DATA, copy_data};
 use crate::faults::{Fault, FaultClass};
@@ -88,20 +87,21 @@ pub(super) fn create(
         None => return Err("the run did not begin".into()),
     }
     finding.folder = Some(folder);
-    let start = Start::read(&out.join(RUN), Some(finding.failure()), &hunter.base.args.opt)?;
+    let start = Start::read(&out.join(RUN), Some(finding.failure()), Some(&hunter.base.args))?;
     // Only its own flags repeat a simulation exactly. A real case runs with many seeds, which would draw other faults.
     let kept = start.scenarios.first().filter(|_| !scenario.repeats_exactly()).unwrap_or(scenario);
     let best = Best::new(kept.clone(), start.moment.clone());
     case::write(&out, &start.wanted, &start.serial, &best, Some(rate(hunter, finding)))?;
     let case_run = case::tell(&out, &start.wanted, &best, false)?;
-    finding.sentence = secrets(hunter).starred(&case_run.account.line);
-    finding.title = secrets(hunter).starred(&case_run.account.statement);
+    let secrets = hunter.menu.plan().secrets();
+    finding.sentence = secrets.starred(&case_run.account.line);
+    finding.title = secrets.starred(&case_run.account.statement);
     if scenario.args.replayed.is_some() || finding.is_of_scenario() {
         finding.rerun = case_run.results.rerun().unwrap_or_default().to_owned();
     }
     let aftermath = issue::aftermath(&case_run.failure, &case_run.results, &case_run.history);
     Issue { hunter, finding, case_run: &case_run, shrunk: None, aftermath }.write(&out)?;
-    Ok(mask_files(hunter, &out)?)
+    Ok(secrets.mask_files(&out)?)
 }
 
 /// A finding that is not shrunk has no copy from the moment of its crash, so it gets the data as the run has left it.
@@ -124,7 +124,7 @@ pub(super) struct Shrunk {
 pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> Result<Shrunk, AnyError> {
     let (began, out) = (Instant::now(), hunter.dir.join(name(&finding.fingerprint)));
     // After an interrupted attempt, the run may show the same anomaly or outage under another fingerprint.
-    let read = |wanted| Start::read(&out.join(RUN), wanted, &hunter.base.args.opt);
+    let read = |wanted| Start::read(&out.join(RUN), wanted, Some(&hunter.base.args));
     let start = read(Some(finding.failure())).or_else(|_| read(finding.fingerprint.split(':').next()))?;
     let scratch = hunter.dir.join(SCRATCH);
     let limit = time.mul_f64(1.0 - RESERVE);
@@ -146,7 +146,8 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
         began,
     };
     let best = shrinker.run();
-    mask_files(hunter, &out)?;
+    let secrets = hunter.menu.plan().secrets();
+    secrets.mask_files(&out)?;
     let best = best?;
     let case_run = case::finish(&out, &start.wanted, &best)?;
     let shrunk = [Some(best.size()), best.frequency(), best.advice.clone()]
@@ -157,19 +158,9 @@ pub(super) fn shrink(hunter: &Hunter<'_>, finding: &Finding, time: Duration) -> 
     let aftermath = issue::aftermath(&case_run.failure, &case_run.results, &case_run.history)
         .or_else(|| run_to_the_end(hunter, &best, &case_run.failure, &scratch, began + time));
     Issue { hunter, finding, case_run: &case_run, shrunk: Some(&shrunk), aftermath }.write(&out)?;
-    mask_files(hunter, &out)?;
+    secrets.mask_files(&out)?;
     let rerun = case_run.results.rerun().filter(|_| start.drawn.args.schedule.is_some());
     Ok(Shrunk { summary: shrunk, rerun: rerun.map(str::to_owned) })
-}
-
-/// A short variable such as `postgres` can be a word of the case too, so only the run masks it, in its record.
-fn secrets(hunter: &Hunter<'_>) -> Secrets {
-    Secrets::new(&hunter.menu.plan().secrets_with(&[]))
-}
-
-/// A run leaves a secret in the values that its clients have read, and the folder is for others.
-fn mask_files(hunter: &Hunter<'_>, dir: &Path) -> std::io::Result<()> {
-    secrets(hunter).mask_files(dir).map_err(std::io::Error::other)
 }
 
 /// Repeats a case that ended at the proof of its violation, to see what remains after healing.

@@ -16,7 +16,7 @@ use tokio::task::LocalSet;
 use super::report::Report;
 use crate::engine::backend::PreparedBackend;
 use crate::engine::plan::Plan;
-use crate::engine::secrets::{Secrets, deployed};
+use crate::engine::secrets::custody::Custody;
 
 /// Starts the cluster of the first plan with its logs in `dir`, tests the clients, and removes the cluster.
 pub(crate) fn test_clients(
@@ -29,6 +29,7 @@ pub(crate) fn test_clients(
     interrupt.listen(|| output::err("interrupted: stopping the cluster"))?;
     let nodes: Vec<_> = plan.nodes.iter().map(|name| (name.clone(), dir.join(name))).collect();
     nodes.iter().try_for_each(|(_, dir)| fs::create_dir(dir))?;
+    let custody = Custody::begin(dir, Path::new("."), plan.known_secrets(), &plan.precautions)?;
     report.print(&format!(
         "stormglass: starting {} on {}",
         visible(plan.target.name()),
@@ -62,13 +63,6 @@ pub(crate) fn test_clients(
         log: Some(dir.join("setup.log")),
         report: Box::new(on_event),
     };
-    // The setup adds to them.
-    let secrets = || {
-        let deployed = Secrets::of_deployment(&deployed::of(plan.target.as_ref()));
-        Secrets::of_setup(plan.target.as_ref())
-            .and(Secrets::of_referred(&plan.referred, &plan.options))
-            .and(deployed)
-    };
     let is_unusable = Cell::new(false);
     let tried = interrupt.or(async {
         cluster
@@ -76,7 +70,7 @@ pub(crate) fn test_clients(
             .await
             .inspect_err(|error| is_unusable.set(matches!(error, ClusterError::Unusable { .. })))
             .map_err(|error| format!("deploying {} failed: {error}", plan.target.name()))?;
-        report.secrets = secrets();
+        report.secrets = plan.secrets();
         super::try_clients(plans, &cluster, &links, dir, report).await.map_err(|error| error.to_string())?;
         super::try_membership(&cluster, report).await;
         Ok::<_, String>(())
@@ -84,8 +78,8 @@ pub(crate) fn test_clients(
     let tried = LocalSet::new().block_on(&runtime, tried);
     runtime.block_on(cluster.teardown());
     let closed = runtime.block_on(keeper.close());
-    let secrets = secrets();
-    secrets.mask_files(dir)?;
+    custody.end()?;
+    let secrets = plan.secrets();
     match tried.and(closed.map_err(Into::into)).map_err(|error| secrets.mask_error(error)) {
         // Masking keeps only the text of an error.
         Err(error) if is_unusable.get() => Err(ClusterError::Unusable { reason: error.to_string() }.into()),

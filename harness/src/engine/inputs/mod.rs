@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use results::store::{read_file, write_json_atomic};
 use serde::{Deserialize, Serialize};
 use targets::adapter::secrets::Referred;
-use targets::internal::spellings;
 
 use super::flags::RunArgs;
 use super::flags::defaults::{backend_kind, compose_files};
 use super::flags::shell::shell_words;
-use super::secrets::mask_urls;
+use super::secrets::custody::has_key;
+use super::secrets::{Secrets, mask_urls};
 use super::workload_file::split_reference;
 use references::{References, normal, seems_secret};
 use secret_files::SecretFile;
@@ -88,19 +88,28 @@ fn reached_from(cwd: &Path, named: &[String]) -> BTreeSet<PathBuf> {
     found.files.iter().map(|path| normal(path)).collect()
 }
 
-/// Returns the texts with placeholders among the `named` files and those that they refer to.
-pub(crate) fn templates(named: &[String]) -> Vec<String> {
+/// Returns the texts of the `named` files and of those that they refer to.
+fn texts(named: &[String]) -> impl Iterator<Item = String> {
     let files = reached_from(&std::env::current_dir().unwrap_or_default(), named);
     let is_small = |path: &PathBuf| path.metadata().is_ok_and(|file| file.len() <= MAX_FILE_BYTES);
-    let texts = files.into_iter().take(MAX_FILES).filter(is_small).flat_map(std::fs::read_to_string);
-    texts.filter(|text| text.contains("{{")).collect()
+    files.into_iter().take(MAX_FILES).filter(is_small).flat_map(std::fs::read_to_string)
+}
+
+/// Returns those of them that have placeholders.
+pub(crate) fn templates(named: &[String]) -> Vec<String> {
+    texts(named).filter(|text| text.contains("{{")).collect()
+}
+
+/// Returns whether one of them has a private key.
+pub(crate) fn have_private_key(named: &[String]) -> bool {
+    texts(named).any(|text| has_key(text.as_bytes()))
 }
 
 /// Copies the `named` files, and those that they refer to, into a run. No copy has one of the `secrets`.
 pub(crate) fn keep(
     run: &Path,
     named: &[String],
-    secrets: &[String],
+    secrets: &Secrets,
     referred: &[Referred],
     home: Option<Home>,
 ) -> io::Result<()> {
@@ -128,7 +137,7 @@ pub(crate) fn keep(
     write_json_atomic(run, INDEX, &index).map_err(io::Error::other)
 }
 
-fn reason_to_withhold(file: &Path, number: usize, secrets: &[String]) -> io::Result<Option<&'static str>> {
+fn reason_to_withhold(file: &Path, number: usize, secrets: &Secrets) -> io::Result<Option<&'static str>> {
     if number >= MAX_FILES {
         return Ok(Some("a run keeps at most 100 files"));
     }
@@ -139,7 +148,7 @@ fn reason_to_withhold(file: &Path, number: usize, secrets: &[String]) -> io::Res
     let text = String::from_utf8_lossy(&bytes);
     let is_code = file.extension().is_some_and(|extension| CODE.iter().any(|known| extension == *known));
     let is_secret = seems_secret(file, &bytes)
-        || secrets.iter().flat_map(|secret| spellings(secret)).any(|secret| text.contains(&secret))
+        || secrets.are_in_settings(&bytes)
         || text.lines().any(|line| spells_password(line, is_code))
         || file.file_name().is_some_and(|name| {
             SECRET_NAMES.iter().any(|it| name.to_string_lossy().to_lowercase().contains(it))
@@ -274,7 +283,8 @@ mod tests {
             std::fs::write(source.path().join(name), text).unwrap();
         }
         let target = source.path().join("target.toml").display().to_string();
-        keep(run.path(), std::slice::from_ref(&target), &["s3same".to_owned()], &[], None).unwrap();
+        keep(run.path(), std::slice::from_ref(&target), &Secrets::new(&["s3same".to_owned()]), &[], None)
+            .unwrap();
         let kept = run.path().join(INPUTS).read_dir().unwrap().map(|entry| entry.unwrap().file_name());
         assert_eq!(
             BTreeSet::from_iter(kept),

@@ -1,6 +1,6 @@
 //! A run with its own directory, log, progress display and result files.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -36,6 +36,7 @@ use crate::engine::run::context;
 use crate::engine::run::shared::journal::KeyRemover;
 use crate::engine::run::stop::StopWatcher;
 use crate::engine::secrets::Secrets;
+use crate::engine::secrets::custody::Custody;
 use crate::faults::runner::KEPT_DATA;
 use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
@@ -81,6 +82,7 @@ pub(crate) fn perform_stored(
     let _log = start_log(&dir, role)?;
     let key_remover = KeyRemover::start(plan, &backend, &dir)
         .map_err(|error| format!("cannot prepare the removal of the run's keys: {error}"))?;
+    let mut custody = take_custody(plan, &dir)?;
     let is_shown = matches!(role, Role::Command { is_quiet: false, .. });
     let mut progress = Progress::start(if is_shown { Verbosity::Normal } else { Verbosity::Quiet });
     let interrupt = Interrupt::default();
@@ -101,7 +103,14 @@ pub(crate) fn perform_stored(
     let mut run = perform(
         plan,
         backend,
-        &mut Directory { dir: &dir, progress: &progress, interrupt: &interrupt, key_remover, metrics },
+        &mut Directory {
+            dir: &dir,
+            progress: &progress,
+            interrupt: &interrupt,
+            key_remover,
+            custody: custody.as_mut(),
+            metrics,
+        },
     )?;
     // A later `check` takes the context from plan.json.
     if context::add_frequency(&mut run.checked.results, dir.path())
@@ -119,12 +128,23 @@ pub(crate) fn perform_stored(
     if results.exit_code == Exit::Valid.code() && overview.judgement().failures.is_empty() {
         discard_data(plan, &dir);
     }
+    custody.map(Custody::end).transpose()?;
     progress.stop();
     // A failed cleanup does not change the verdict, but the user must act on it.
     if let Err(left) = &run.cleanup {
         output::note(&format!("warning: after the run, {left}"));
     }
     Ok(Stored { dir, results, overview, history: run.history })
+}
+
+/// Simulated nodes have no files until their run has ended.
+fn take_custody(plan: &Plan, dir: &RunDir) -> Result<Option<Custody>, AnyError> {
+    if plan.backend.kind().has_virtual_time() {
+        return Ok(None);
+    }
+    plan.nodes.iter().try_for_each(|node| dir.node_dir(node).map(drop))?;
+    let nodes = Path::new(results::store::file::NODES);
+    Ok(Some(Custody::begin(dir.path(), nodes, plan.known_secrets(), &plan.precautions)?))
 }
 
 fn announce(plan: &Plan, progress: &Progress) {
@@ -159,6 +179,7 @@ struct Directory<'a> {
     progress: &'a Progress,
     interrupt: &'a Interrupt,
     key_remover: Option<KeyRemover>,
+    custody: Option<&'a mut Custody>,
     metrics: &'a mut Exporter,
 }
 
@@ -203,7 +224,7 @@ impl Storage for Directory<'_> {
         if let Err(error) = inputs::keep(
             self.dir.path(),
             &plan.inputs,
-            &plan.all_secrets(),
+            &Secrets::new(&plan.all_secrets()),
             &plan.referred,
             plan.home.clone(),
         ) {
@@ -249,13 +270,9 @@ impl Storage for Directory<'_> {
         Ok(())
     }
 
-    fn mask(&mut self, plan: &Plan, secrets: &Secrets) -> Result<(), AnyError> {
-        let in_record = secrets.mask_record(self.dir.path(), &plan.nodes);
-        let nodes = self.dir.join(results::store::file::NODES);
-        if nodes.exists() {
-            Secrets::of_referred(&plan.referred, &plan.options).mask_files(&nodes)?;
-        }
-        Ok(in_record?)
+    fn mask(&mut self, secrets: &Secrets) -> Result<(), AnyError> {
+        let collected = self.custody.as_mut().map_or(Ok(()), |custody| custody.collect());
+        Ok(secrets.mask_record(self.dir.path()).and(collected)?)
     }
 
     fn history(&self, _: &Recorder) -> Result<History, AnyError> {

@@ -90,7 +90,7 @@ impl Storage for Memory<'_> {
         Ok(())
     }
 
-    fn mask(&mut self, _: &Plan, secrets: &Secrets) -> Result<(), AnyError> {
+    fn mask(&mut self, secrets: &Secrets) -> Result<(), AnyError> {
         self.logs.iter_mut().for_each(|(_, log)| *log = secrets.starred(log));
         Ok(())
     }

@@ -5,15 +5,13 @@ use results::run_results::RunResults;
 use results::store::RunDir;
 
 use crate::engine::plan::Plan;
-use crate::engine::secrets::Secrets;
 
 pub(super) fn write(plan: &Plan, dir: &RunDir, results: &RunResults) {
     let Some(requests) = plan.target.capabilities().own_requests else { return };
     for case in scenario_cases(results) {
         let Some(script) = requests.script(&case, &plan.options) else { continue };
-        let secrets = Secrets::new(&plan.all_secrets()).and(Secrets::of_setup(plan.target.as_ref()));
         // The verdict does not depend on this file.
-        if let Err(error) = dir.write_file(&script_name(&case), secrets.starred(&script).as_bytes()) {
+        if let Err(error) = dir.write_file(&script_name(&case), plan.secrets().starred(&script).as_bytes()) {
             tracing::warn!(%error, "cannot write the script of a race");
         }
     }

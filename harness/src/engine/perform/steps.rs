@@ -21,8 +21,6 @@ use crate::engine::check::{CheckInput, CheckOutput, check_history_with};
 use crate::engine::patience::{Controls, Patience};
 use crate::engine::plan::Plan;
 use crate::engine::run::execute::{ExecuteError, crash_recorder, execute};
-use crate::engine::secrets::Secrets;
-use crate::engine::secrets::deployed::KnownSecrets;
 use crate::faults::runner::expected_crashes::ExpectedCrashes;
 use crate::faults::runner::record_event;
 use crate::recorder::RecorderError;
@@ -54,7 +52,15 @@ pub(crate) fn prepare(plan: &mut Plan, require_faults: bool) -> Result<PreparedB
         options.check().map_err(AnyError::from).map_err(|error| (exit_after(&error), error))?;
     }
     plan.keeping.prepare(plan.target.as_ref(), &plan.options);
-    plan.backend.prepare(&plan.out).map_err(|error| (Exit::HarnessFailure, error))
+    plan.take_precautions().map_err(|error| {
+        (
+            Exit::HarnessFailure,
+            format!("cannot start the process that masks the files of a killed run: {error}").into(),
+        )
+    })?;
+    let backend = plan.backend.prepare(&plan.out).map_err(|error| (Exit::HarnessFailure, error))?;
+    plan.precautions.is_in_sandbox = matches!(backend, PreparedBackend::Sandbox(..));
+    Ok(backend)
 }
 
 /// Creates the nodes, takes the run through its phases, and checks the history.
@@ -71,7 +77,7 @@ pub(super) fn perform(
     // The recorder takes its time from the runtime that is entered when it starts.
     let virtual_time = plan.backend.kind().has_virtual_time().then(|| runtime.enter());
     let recorder = storage.start_recorder(plan)?;
-    let known = Arc::new(KnownSecrets::new(Arc::clone(&plan.target), Secrets::new(&plan.all_secrets())));
+    let known = Arc::new(plan.known_secrets());
     recorder.mask_with(Box::new({
         let known = Arc::clone(&known);
         move |event| known.now().mask_event(event)
@@ -124,13 +130,10 @@ pub(super) fn perform(
     }
     let closed = recorder.close();
     drop(virtual_time);
-    let secrets = Secrets::of_setup(plan.target.as_ref());
-    let masked = secrets.mask_files(&recorder.beside(""));
-    let ran = masked.map_err(AnyError::from).and(ran).map_err(|error| secrets.mask_error(error));
-    let given = known.now();
+    let secrets = known.all();
     // Masking an error loses its type.
     let is_bad_input = ran.as_ref().is_err_and(|error| exit_after(error) == Exit::BadInput);
-    let ran = storage.mask(plan, &given).and(ran).map_err(|error| match given.mask_error(error) {
+    let ran = storage.mask(&secrets).and(ran).map_err(|error| match secrets.mask_error(error) {
         error if is_bad_input && exit_after(&error) != Exit::BadInput => {
             AttachError::Refused(error.to_string()).into()
         }

@@ -60,7 +60,7 @@ pub(super) trait Storage {
     ) -> Result<(), AnyError>;
 
     /// Masks what the servers have written, so that no failure quotes a secret.
-    fn mask(&mut self, plan: &Plan, secrets: &Secrets) -> Result<(), AnyError>;
+    fn mask(&mut self, secrets: &Secrets) -> Result<(), AnyError>;
 
     /// Returns the history of the closed recorder.
     fn history(&self, recorder: &Recorder) -> Result<History, AnyError>;

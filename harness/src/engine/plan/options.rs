@@ -105,8 +105,7 @@ pub(super) fn split_options(
         let setting = if of_target.is_some() { name } else { workload_option(workload, name) };
         if (is_shared || of_target.is_none()) && workload.settings().iter().any(|it| it.name == setting) {
             if of_target.is_some_and(|option| option.secret) {
-                let problem =
-                    "a run stores the options of its workload, but this one is secret; rename it there";
+                let problem = "a run stores the options of its workload, but this one is secret; rename it there, or give the option secret = false";
                 return Err(PlanError::Bad(format!("--opt {name}: {problem}")));
             }
             let bad = |reason: String| PlanError::Bad(format!("--opt {}", reason.replacen(setting, name, 1)));
@@ -133,31 +132,6 @@ pub(super) fn split_options(
 
 fn borrowed(settings: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
     settings.iter().map(|(name, value)| (name.as_str(), value.as_str()))
-}
-
-impl super::Plan {
-    /// Returns the values of the secret options, and the secrets that the environment gives to servers or `templates`.
-    pub(crate) fn secrets_with(&self, templates: &[String]) -> Vec<String> {
-        let mut all = secrets::given::in_environment(templates);
-        all.extend(self.target.given_servers().iter().filter_map(|server| server.password()));
-        all.extend(targets::internal::unsandboxed::password().map(str::to_owned));
-        all.retain(|secret| secret.len() >= secrets::MIN_SECRET_BYTES);
-        all.extend(self.secrets().into_iter().map(str::to_owned));
-        all.extend(secrets::given::in_target_file(self.target.as_ref(), &self.options));
-        let deployed = secrets::deployed::of(self.target.as_ref());
-        all.retain(|secret| !deployed.ordinary.contains(secret));
-        all.extend(deployed.distinct.iter().cloned());
-        all
-    }
-
-    /// Returns every secret that the user has given to the run.
-    pub(crate) fn all_secrets(&self) -> Vec<String> {
-        // No template reaches a simulated server.
-        if self.backend.kind().has_virtual_time() {
-            return self.secrets_with(&[]);
-        }
-        self.secrets_with(&crate::engine::inputs::templates(&self.inputs))
-    }
 }
 
 #[cfg(test)]

@@ -28,10 +28,11 @@ impl Plan {
     /// Returns the part that does not depend on the machine.
     pub(crate) fn settings_record(&self) -> StoredPlan {
         let ms = |time: Duration| Some(time.as_millis() as u64);
+        let secrets = self.secrets();
         let masked = |(name, value): &(String, String)| {
             let referred = self.referred.iter().find(|referred| referred.option == *name);
             referred.map_or_else(
-                || mask_secret(self.target.as_ref(), &format!("{name}={value}")),
+                || secrets.mask_option(&mask_secret(Some(self.target.as_ref()), &format!("{name}={value}"))),
                 Referred::to_string,
             )
         };
@@ -47,7 +48,11 @@ impl Plan {
             seed: Some(self.seed),
             bugs: self.options.bugs.clone(),
             options: self.options.options.iter().map(masked).collect(),
-            workload_options: self.settings.clone(),
+            workload_options: self
+                .settings
+                .iter()
+                .map(|setting| secrets.mask_field(&mask_secret(None, setting)))
+                .collect(),
             faults: self.class_names().into_iter().map(str::to_owned).collect(),
             fault_kinds: self.fault_kinds.clone(),
             faults_typed: self.faults_arg.clone(),
@@ -76,7 +81,11 @@ impl Plan {
             if !self.backend.kind().has_virtual_time() {
                 let changed = installation.changed_settings(&self.options).into_iter();
                 record.changed_settings = changed
-                    .map(|it| ChangedSetting { name: it.name, value: it.value, default: it.default })
+                    .map(|it| ChangedSetting {
+                        name: it.name,
+                        value: secrets.mask(&it.value),
+                        default: it.default,
+                    })
                     .collect();
             }
             // A program from `--client` chooses the level itself.
@@ -93,6 +102,7 @@ impl Plan {
         if let Some(custom) = &self.custom {
             custom.record(&mut record);
         }
+        record.workload_definition.iter_mut().for_each(|definition| secrets.mask_fields(definition));
         record
     }
 }

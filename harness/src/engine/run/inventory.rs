@@ -25,7 +25,7 @@ pub(super) async fn record(plan: &Plan, cluster: &Cluster, recorder: &Recorder) 
     options.source.describe_original(&mut deployment);
     let unasked = deployment.containers.iter_mut().filter(|container| container.server.is_none());
     join_all(unasked.map(|container| ask_as_client(cluster, container))).await;
-    let secrets = Secrets::new(&plan.all_secrets());
+    let secrets = plan.secrets();
     for container in &mut deployment.containers {
         container.command = masked_command(&container.command, &secrets);
     }

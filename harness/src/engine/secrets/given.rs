@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 
 use targets::TargetOptions;
 use targets::adapter::Adapter;
-use targets::internal::secret_in;
+use targets::adapter::secrets::Reference;
+use targets::internal::{gives_secret, secret_in};
 
 /// A variable that no file names may be unrelated, so its value must be too long for an ordinary word.
 const MIN_UNNAMED_BYTES: usize = 12;
@@ -22,16 +23,50 @@ static VARIABLES: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
     all.filter(|(_, value)| !(value.starts_with('/') && Path::new(value).exists())).collect()
 });
 
-/// Returns the values that a target file gives its secret options, which include their defaults.
-pub(crate) fn in_target_file(target: &dyn Adapter, options: &TargetOptions) -> Vec<String> {
+/// Returns the values of the secret options, which include their defaults, and the secrets inside other options.
+pub(crate) fn in_options(target: &dyn Adapter, options: &TargetOptions) -> Vec<String> {
     let mut declared = target.options();
     declared.retain(|option| option.secret);
-    if declared.is_empty() {
-        return Vec::new();
+    let mut values = options.options.clone();
+    if !declared.is_empty() {
+        let effective = target.command_context(&[], options).options.into_iter();
+        values.extend(effective.filter(|(name, _)| declared.iter().any(|option| option.name == name)));
     }
-    let all = target.command_context(&[], options).options.into_iter();
-    let secret = all.filter(|(name, value)| !value.is_empty() && declared.iter().any(|it| it.name == name));
-    secret.map(|(_, value)| value).collect()
+    let mut all = Vec::new();
+    for (name, value) in values.into_iter().filter(|(_, value)| !value.is_empty()) {
+        if declared.iter().any(|option| option.name == name) {
+            all.push(value);
+        } else {
+            all.extend(in_text(&value));
+        }
+    }
+    all
+}
+
+/// Returns the secrets that a text spells out: in a URL, after a flag such as `--password`, or as `token=VALUE`.
+pub(crate) fn in_text(text: &str) -> Vec<String> {
+    let mut all = Vec::new();
+    let mut previous = "";
+    for word in text.split_whitespace().map(|word| word.trim_matches(['"', '\''])) {
+        let login = word.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
+        all.extend(login.and_then(|(login, _)| login.split_once(':')).map(|(_, password)| password));
+        if previous.starts_with("--") && !previous.contains('=') && gives_secret(previous, word) {
+            all.push(word);
+        }
+        for mut rest in word.split([';', '&', '?']) {
+            while let Some((name, value)) = rest.split_once('=') {
+                if gives_secret(name, value) {
+                    all.push(value.trim_matches(['"', '\'']));
+                    break;
+                }
+                rest = value;
+            }
+        }
+        previous = word;
+    }
+    let is_literal =
+        |value: &&str| !value.starts_with(['-', '$', '{', '/', '*']) && Reference::parse(value).is_none();
+    all.into_iter().filter(is_literal).filter(|value| !value.is_empty()).map(str::to_owned).collect()
 }
 
 /// Returns the secrets among the variables that servers inherit, or that the `templates` insert.

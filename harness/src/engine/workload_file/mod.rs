@@ -75,7 +75,6 @@ impl Custom {
     pub(crate) fn record(&self, plan: &mut StoredPlan) {
         plan.workload_source = Some(self.source.clone());
         plan.workload_definition = Some(self.to_json());
-        plan.workload_options.iter_mut().for_each(|option| *option = mask_urls(option));
     }
 
     pub(crate) fn to_json(&self) -> Json {

@@ -4,10 +4,11 @@ use percent_encoding::percent_decode_str;
 use serde_json::Value as Json;
 
 use crate::adapter::attachment::{DeploymentSecrets, ServiceOutline};
+use crate::adapter::secrets::is_common;
 use crate::clients::product::login::Options;
 use crate::clients::product::settings::ContainerSettings;
 use crate::clients::product::{PasswordFlag, Product, words};
-use crate::types::masking::secret_in_setting;
+use crate::types::masking::{is_switch, secret_in_setting};
 
 /// A shorter secret would also match ordinary text.
 const MIN_DISTINCT_BYTES: usize = 6;
@@ -15,12 +16,6 @@ const MIN_DISTINCT_BYTES: usize = 6;
 const KEYS: [&str; 8] = ["password", "passwd", "pwd", "pass", "token", "secret", "auth", "api-key"];
 /// How many words may lie between a tool or the user of an ACL, and the password.
 const REACH: usize = 12;
-const SWITCHES: [&str; 8] = ["yes", "no", "true", "false", "on", "off", "none", "null"];
-/// Usual passwords that are also words of logs and results.
-const COMMON_WORDS: &str = "password passwd secret example changeme default admin administrator \
-    bitnami docker database master replica replication replicator primary \
-    secondary cluster server client sentinel testing development production localhost system public private required \
-    enabled disabled unknown invalid failed stormglass";
 
 /// Collects secrets, and tells them from the names that the deployment uses openly.
 #[derive(Default)]
@@ -162,12 +157,11 @@ impl Collector {
         }
         let lower = secret.to_lowercase();
         let is_path = secret.starts_with('/') && secret.bytes().all(|byte| !byte.is_ascii_uppercase());
-        if secret.is_empty() || is_path || SWITCHES.contains(&lower.as_str()) {
+        if secret.is_empty() || is_path || is_switch(secret) {
             return;
         }
         let is_ordinary = secret.len() < MIN_DISTINCT_BYTES
-            || COMMON_WORDS.split_whitespace().any(|word| word.contains(&lower))
-            || Product::all().any(|product| product.has_name_with(&lower))
+            || is_common(secret)
             || self.public.iter().any(|name| name.contains(&lower));
         let set = if is_ordinary { &mut self.secrets.ordinary } else { &mut self.secrets.distinct };
         set.insert(secret.to_owned());

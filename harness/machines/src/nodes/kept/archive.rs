@@ -35,7 +35,7 @@ pub(super) fn pack(dir: &Path, state_files: &BTreeSet<String>, archive: &Path) -
     let mut pending: Vec<PathBuf> = roots(state_files).filter(|name| dir.join(name).exists()).collect();
     let (mut files, mut bytes) = (0, 0);
     while let Some(name) = pending.pop() {
-        let path = dir.join(&name);
+        let path = crate::nodes::shelter::place_of(dir.join(&name));
         let state = path.symlink_metadata()?;
         (files, bytes) = (files + 1, bytes + state.blocks() * 512);
         if files > MAX_FILES || bytes > MAX_DATA_GIB << 30 {

@@ -13,6 +13,7 @@ use crate::nodes::clocks::ServerClock;
 use crate::nodes::limits::OriginalLimits;
 use crate::nodes::node::{Answer, DATA};
 use crate::nodes::process::{Crashed, ProcessError, ServerProcess, SpawnOptions, log_tail};
+use crate::nodes::shelter;
 use crate::nodes::throttle::Throttle;
 use crate::nodes::user::{self, User};
 
@@ -44,10 +45,11 @@ impl LocalNode {
                 launch.spec.files.iter().filter(|it| !(is_init && Path::new(&it.path).starts_with(DATA)));
             files.try_for_each(|file| {
                 let failed = |error| format!("cannot write {} for the server: {error}", file.path);
-                file.write(&self.config.dir).map_err(failed)
+                shelter::write(file, &self.config.dir, is_down).map_err(failed)
             })
         };
         state.disk.write_as_harness(write)?;
+        shelter::link_neighbours(&self.config.dir);
         state.given_files.extend(launch.spec.files.iter().map(|file| self.config.dir.join(&file.path)));
         state.is_initializing = is_init;
         let user = match User::of(launch, in_container) {

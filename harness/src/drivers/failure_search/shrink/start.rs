@@ -16,8 +16,9 @@ use crate::drivers::failure_search::sample::Sample;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::serial;
 use crate::drivers::suite::home;
-use crate::engine::flags::Concurrency;
+use crate::engine::flags::{Concurrency, RunArgs};
 use crate::engine::run::ACTUAL_SCHEDULE;
+use crate::engine::secrets::{STARS, give_again};
 use crate::faults::Schedule;
 
 pub(crate) struct Start {
@@ -37,11 +38,11 @@ pub(crate) struct Start {
 }
 
 impl Start {
-    /// `options` replace the secret ones, whose values a run does not store.
+    /// A run does not store its secrets. They come from the arguments that were `given` to it, or else from variables.
     pub(crate) fn read(
         run: &Path,
         asked: Option<&str>,
-        options: &[String],
+        given: Option<&RunArgs>,
     ) -> Result<Self, Box<dyn std::error::Error>> {
         let (dir, shown) = (RunDir::open(run)?, run.display());
         let nothing = || {
@@ -58,9 +59,24 @@ impl Start {
             format!("{shown} does not say how to repeat it; choose a run of `stormglass run`")
         })?;
         let mut drawn = Scenario::parse(&home::with_paths(dir.path(), words[2..].to_vec()))?;
-        for option in drawn.args.opt.iter_mut().filter(|option| option.contains("***")) {
-            let is_same = |given: &&String| given.split('=').next() == option.split('=').next();
-            *option = options.iter().rfind(is_same).unwrap_or(option).clone();
+        let has_masked_client = drawn.args.client.as_ref().is_some_and(|command| command.contains(STARS));
+        match given {
+            Some(given) => {
+                for option in drawn.args.opt.iter_mut().filter(|option| option.contains(STARS)) {
+                    let is_same = |given: &&String| given.split('=').next() == option.split('=').next();
+                    *option = given.opt.iter().rfind(is_same).unwrap_or(option).clone();
+                }
+                if has_masked_client {
+                    drawn.args.client.clone_from(&given.client);
+                }
+            }
+            None if has_masked_client => {
+                let remedy = "let the client read it from a variable, and run again";
+                return Err(
+                    format!("the --client of {shown} had a secret, which is not stored; {remedy}").into()
+                );
+            }
+            None => give_again(&mut drawn.args.opt)?,
         }
         let (history, _) = dir.read_history()?.unwrap_or_default();
         let sample = Sample::of_stored(&results, &history, dir.path(), &drawn);

@@ -11,7 +11,6 @@ use super::{PlainFault, first_primary, has_client};
 use crate::drivers::hunt::Hunter;
 use crate::engine::flags::shell::{quote, shell_words};
 use crate::engine::inputs::spells_password;
-use crate::engine::secrets::Secrets;
 
 /// Prints the addresses of a container, one on each line.
 const ADDRESSES: &str = "'{{range .NetworkSettings.Networks}}{{println .IPAddress}}{{end}}'";
@@ -77,7 +76,7 @@ impl Access {
         let container = name(deployment.container(plan.target.roles().first()?.nodes.first()?)?)?;
         let [write, read] =
             [write, read].map(|request| format!("retry request {}", shell_words(&arguments(request))));
-        let secrets = Secrets::new(&plan.all_secrets());
+        let secrets = plan.secrets();
         if [&write, &read].iter().any(|line| secrets.mask(line) != **line || spells_password(line, false)) {
             return None;
         }

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use checkers::{Event, EventType, History, Process};
 use machines::nodes::local::LOG;
@@ -25,8 +24,6 @@ use crate::engine::check::server_output::ServerOutput;
 use crate::engine::check::{CheckInput, Options, check_history_with};
 use crate::engine::plan::Plan;
 use crate::engine::result_files::{lines, write_results};
-use crate::engine::secrets::Secrets;
-use crate::engine::secrets::deployed::KnownSecrets;
 use crate::engine::test_link::outcome::{FaultsOfTest, Judged, Outcome};
 use crate::recorder::Recorder;
 
@@ -41,12 +38,6 @@ pub(super) struct Excerpt {
     /// The size of each growing file at the beginning, by its path in the run.
     sizes: BTreeMap<PathBuf, u64>,
     events: Vec<Event>,
-}
-
-/// Returns every secret that is known so far.
-pub(super) fn secrets(plan: &Plan) -> Arc<Secrets> {
-    let given = Secrets::new(&plan.all_secrets()).and(Secrets::of_setup(plan.target.as_ref()));
-    KnownSecrets::new(Arc::clone(&plan.target), given).now()
 }
 
 fn event<T: Payload>(recorder: &Recorder, payload: &T) -> Event {
@@ -129,7 +120,7 @@ impl Excerpt {
             fs::create_dir_all(copy.parent().unwrap_or(&self.dir))?;
             io::copy(&mut self.new_part(&file)?, &mut File::create(copy)?)?;
         }
-        secrets(plan).mask_record(&self.dir, &plan.nodes)?;
+        plan.secrets().mask_record(&self.dir)?;
 
         let record = without_workload(plan.settings_record()).to_json();
         let server_output = ServerOutput::read(&self.dir, plan.log_rules.clone());

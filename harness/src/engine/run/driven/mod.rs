@@ -165,9 +165,9 @@ impl Session<'_> {
         match result {
             Ok(result) => self.driven.link.answer(id, &result),
             Err(refusal) if is_about_fault => {
-                self.driven.link.complain(id, &excerpt::secrets(self.plan).mask(&refusal.0))
+                self.driven.link.complain(id, &self.plan.secrets().mask(&refusal.0))
             }
-            Err(refusal) => self.driven.link.refuse(id, &excerpt::secrets(self.plan).mask(&refusal.0)),
+            Err(refusal) => self.driven.link.refuse(id, &self.plan.secrets().mask(&refusal.0)),
         }
     }
 }

@@ -10,7 +10,7 @@ use results::text::shorten;
 use serde_json::{Value as Json, json};
 use tokio::time::{sleep, timeout};
 
-use super::excerpt::{Excerpt, secrets};
+use super::excerpt::Excerpt;
 use super::faults::Miss;
 use super::{Refusal, Session, refuse};
 use crate::engine::gather::waits;
@@ -42,7 +42,7 @@ impl Session<'_> {
                 other.name
             ));
         }
-        let name = shorten(&secrets(self.plan).mask(name), MAX_NAME_CHARS);
+        let name = shorten(&self.plan.secrets().mask(name), MAX_NAME_CHARS);
         self.state.borrow_mut().test =
             Some(Running { name: name.clone(), began: self.recorder.now(), excerpt: None });
         let earlier_fault = self.active_fault();
@@ -98,7 +98,7 @@ impl Session<'_> {
             judged.or_else(|error| refuse(format!("cannot judge the test: {error}")))?;
         self.driven.link.notes().reported.extend(fingerprints);
         if let Err(unhealed) = restored {
-            outcome.add_error(&secrets(self.plan).mask(&unhealed.to_string()));
+            outcome.add_error(&self.plan.secrets().mask(&unhealed.to_string()));
         }
         Ok(json!(outcome))
     }
@@ -125,7 +125,7 @@ impl Session<'_> {
             since = Some(began);
             blamed.push(fault);
         }
-        let secrets = secrets(self.plan);
+        let secrets = self.plan.secrets();
         let stored = |text: &str, most: usize| shorten(&mask_urls(&secrets.mask(text)), most);
         self.end_faults().await;
         if self.state.borrow().test.is_some() {
