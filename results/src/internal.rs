@@ -10,14 +10,17 @@ pub use crate::collections::hunt::{
 };
 pub use crate::collections::suite::handover::Handover;
 pub use crate::evidence::claims::asking::{Asking, PartsNeed, Questions};
+pub use crate::evidence::claims::bursts::{Burst, BurstBaseline, BurstStep, BurstTest, Ladder};
 pub use crate::evidence::claims::calls::forgotten as forgotten_calls;
 pub use crate::evidence::claims::counted_log;
 pub use crate::evidence::claims::delivery::DeliverySeen;
+pub use crate::evidence::claims::long_list::FailingList;
 pub use crate::evidence::claims::parts::Demands;
 pub use crate::evidence::ledger::Ledger;
 pub use crate::evidence::overload::{overload_in, sheds_load};
 pub use crate::evidence::redundancy::Redundancy;
 pub use crate::evidence::thresholds;
+pub use crate::evidence::wording::is_dropped_connection;
 pub use crate::judgement::anomalies::reported_anomalies;
 pub use crate::judgement::exits::judged_log;
 pub use crate::judgement::exploration::{ExploredFailure, Seeds};
@@ -55,6 +58,7 @@ pub use crate::record::deployment::{
     Container, ContainerOrigin, Deployment, ReportedServer, STEP_LOG_PREFIX, Volume, deployment_of,
 };
 pub use crate::record::early_end::{CAUSE, EarlyEnd, WithCause};
+pub use crate::record::experiments::{BurstsEvent, ControlEvent, SlowRecoveryEvent};
 pub use crate::record::failure_events::{BrokenInvariantEvent, FailedUpgradeEvent, SeveralPrimariesEvent};
 pub use crate::record::fault_classes::Effect as FaultEffect;
 pub use crate::record::final_wait::{FinalWaitEvent, Unproven};
@@ -68,8 +72,8 @@ pub use crate::record::old_data::OldDataEvent;
 pub use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
 pub use crate::record::reader::{ReaderEvent, ReaderRead};
 pub use crate::record::recovery_wait::{
-    ClientLayout, ClientsSeen, DamagedServer, FailingAddress, OpenCall, PartSeen, RecoveryEvent,
-    RecoveryWait, ServersDown, Sought, Undelivered,
+    ClientLayout, ClientsSeen, ConnectionDoubt, DamagedServer, Exhausted, FailingAddress, OpenCall, PartSeen,
+    RecoveryEvent, RecoveryWait, ServersDown, Sought, Undelivered,
 };
 pub use crate::record::room::RoomEvent;
 pub use crate::record::scenarios::{scenario_cases, scenario_coverage, script_name};

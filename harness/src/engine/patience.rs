@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// What a hunt allows one of its runs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Terms {
-    /// The length of a longer wait.
+    /// The length of a longer wait. It is zero if the run gets none.
     pub(crate) wait: Duration,
     /// The timeout of operations from then on. Clients that give up early can keep a server busy for ever.
     pub(crate) op_timeout: Duration,
@@ -118,7 +118,7 @@ pub(crate) struct Patience {
 
 impl Patience {
     pub(crate) fn new(terms: Option<Terms>) -> Self {
-        Patience { terms, ..Patience::default() }
+        Patience { terms: terms.filter(|terms| !terms.wait.is_zero()), ..Patience::default() }
     }
 
     /// Asks to wait past a limit. Returns for how long, once the machine is free.

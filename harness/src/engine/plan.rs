@@ -111,6 +111,10 @@ pub(crate) struct Plan {
     pub(crate) op_timeout: Duration,
     /// The time allowed for recovery after healing.
     pub(crate) recovery_limit: Duration,
+    /// A system that misses that limit is still not accused until this long after healing. It is zero for a stated limit.
+    pub(crate) slow_limit: Duration,
+    /// The flags as the user typed them.
+    pub(crate) args: Arc<RunArgs>,
     /// Whether the run asks for more than its load shows. A simulation does not, so that its stored cases repeat.
     pub(crate) gathers_evidence: bool,
     /// How long the system may keep work that it has accepted before it tries that again.
@@ -390,6 +394,8 @@ impl Plan {
             precautions: Precautions::default(),
             op_timeout: args.op_timeout,
             recovery_limit: args.recovery_limit.saturating_add(backoff),
+            slow_limit: waits::slow_limit(args, capabilities),
+            args: Arc::new(typed_args.clone()),
             gathers_evidence: !capabilities.has_virtual_time(),
             redelivers_within,
             fail_on_timeout: args.fail_on_timeout,

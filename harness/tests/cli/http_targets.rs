@@ -73,13 +73,14 @@ fn assert_no_accusation(mode: &str, read: &str, write: &str) {
 }
 
 #[test]
-fn live_a_pass_of_a_server_without_roles_says_that_new_connections_were_not_tested() {
+fn live_a_pass_of_a_server_without_roles_has_tested_new_connections() {
     let dir = TestDir::new();
     let Some(target) = target(&dir, "", "") else { return };
     let load = "-f pause -t 3s --fault-interval 1s -r 50 -c 2 --seed 1 --op-timeout 1m --json";
     let results = finish(dir.run(&format!("{target} {load}"))).without_violation().json();
     let reason = results["recovery"]["reason"].as_str().unwrap();
-    assert!(reason.ends_with("new connections were not tested"), "{reason}");
+    assert!(reason.ends_with("idle processes were not tested"), "{reason}");
+    assert!(dir.history().iter().any(|event| event["f"] == "bursts"));
 }
 
 #[test]

@@ -16,8 +16,12 @@ impl Sample {
         Sample { good: counts.answers() as f64, bad: counts.failed as f64 }
     }
 
+    pub(crate) fn total(self) -> f64 {
+        self.good + self.bad
+    }
+
     pub(crate) fn share(self) -> f64 {
-        self.bad / (self.good + self.bad).max(1.0)
+        self.bad / self.total().max(1.0)
     }
 
     /// Returns the evidence that more than this share of such requests fail.

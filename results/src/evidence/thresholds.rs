@@ -30,10 +30,6 @@ pub(crate) mod ledger {
     pub(crate) const PERIOD: u64 = SECOND / 2;
     /// New connections that failed earlier than this and two timeouts before the recovery met an outage that has ended.
     pub(crate) const LAST_OF_LOAD: u64 = 2 * SECOND;
-    /// A list is getting slow once reading it takes this part of the timeout. A busy machine seldom causes that twice.
-    pub(crate) const SLOW_LIST_PART: u64 = 10;
-    /// So many of its latest reads show its trend. Older ones would hide that it has stopped getting slower.
-    pub(crate) const LISTINGS: usize = 4;
     /// A key is no longer in use if the workload has sent this many requests for each group to other keys.
     pub(crate) const RETIRED_AFTER: u64 = 50;
 }
@@ -111,11 +107,39 @@ pub mod asking {
     pub(crate) const SLOW_BATCHES: [u64; 3] = [4, 10, 26];
     /// Below this rate, they would take too long.
     pub(crate) const MIN_SLOW_RATE: f64 = 2.0;
-    /// So many slow new connections rule out that a twentieth fails. More would take too long.
-    pub(crate) const MAX_SLOW_CONNECTIONS: f64 = 150.0;
-    /// The connections of this first part of the load show what burst the service takes. The run rests for as long
-    /// before it repeats a part of them, so that a limit with a shorter window is renewed.
-    pub(crate) const BURST_WINDOW: u64 = SECOND;
+}
+
+/// The bursts of new connections.
+pub mod bursts {
+    use std::time::Duration;
+
+    /// So many connections at once reach at least half of eight workers that share a port.
+    pub const MAX_SIZE: u32 = 32;
+    /// A burst has at most so many for each client of the load, whose number the user may have lowered for a reason.
+    pub const PER_CLIENT: u32 = 4;
+    pub(crate) const MIN_SIZE: u32 = 2;
+    /// A burst holds the load back, so it waits for its answers for at most this long.
+    pub const MAX_WAIT: Duration = Duration::from_secs(2);
+    /// An address that fails so many first connections serves no reads.
+    pub(crate) const FIRST_TRIES: u32 = 3;
+    /// Connections that are this far apart do not overflow the short queue of a port.
+    pub(crate) const SPACING: Duration = Duration::from_millis(2);
+    /// Bursts grow no further once half of their answers take this long.
+    pub(crate) const SLOW: Duration = Duration::from_millis(500);
+    /// The baseline has more connections than a later test, so that it meets a limit first. A slow service gets fewer.
+    pub(crate) const BASELINE: f64 = 100.0;
+    pub(crate) const TIME_FOR_BASELINE: Duration = Duration::from_millis(500);
+    /// An address passes after so many connections in a row, or the bursts that fit into this time.
+    pub(crate) const CLEAN: u32 = 64;
+    pub(crate) const TIME_FOR_CLEAN: Duration = Duration::from_millis(300);
+    /// After a failure, it needs this many times as much.
+    pub(crate) const AFTER_FAILURE: u32 = 4;
+    /// Fewer bursts cannot show that failures persist.
+    pub(crate) const MIN_BURSTS: usize = 4;
+    /// The rest after a failed burst doubles from the first to the usual one, or to the longest if a limit may be why.
+    pub(crate) const FIRST_REST: Duration = Duration::from_millis(250);
+    pub(crate) const USUAL_REST: Duration = Duration::from_secs(1);
+    pub(crate) const MAX_REST: Duration = Duration::from_secs(16);
 }
 
 /// Whether the clients are served again.
@@ -124,6 +148,10 @@ pub mod clients {
 
     use super::SECOND;
 
+    /// Without a stated limit, a system gets this long after healing. Common circuit breakers stay open for a minute.
+    pub const SLOW_RECOVERY: Duration = Duration::from_secs(70);
+    /// If connections do not open in time, a few get this many timeouts of an operation.
+    pub const TIMEOUTS_FOR_SLOW_CONNECTIONS: u32 = 3;
     /// A connection can lie in a pool for this long after the fault that broke it.
     pub(crate) const IDLE_CONNECTION: u64 = 10 * SECOND;
     /// New clients get this long, and two timeouts, to show that only the old ones are broken.

@@ -76,7 +76,7 @@ pub(crate) fn is_refused_connection(error: &str) -> bool {
 }
 
 /// Returns whether the server accepted a connection, and ended it without an answer.
-pub(crate) fn is_dropped_connection(error: &str) -> bool {
+pub fn is_dropped_connection(error: &str) -> bool {
     // The last two are from `hyper`, if the connection ends before the request is written.
     const PHRASES: [&str; 5] =
         ["connection reset", "econnreset", "connection closed", "operation was canceled", "writing a body"];

@@ -6,7 +6,7 @@
 //! | `stored_plan`, `context`, `expectation` | `plan.json` |
 //! | `nemesis` | faults, phases and crashes, read from the history |
 //! | `crash_cause`, `early_end`, `start_failure` | why a server or a run ended |
-//! | `failure_events`, `final_wait`, `late_steps`, `longer_wait`, `old_data`, `reader`, `recovery_wait`, `room`, `stalls`, `topology`, `user_tests`, `witness_keys` | further events of the history |
+//! | `experiments`, `failure_events`, `final_wait`, `late_steps`, `longer_wait`, `old_data`, `reader`, `recovery_wait`, `room`, `stalls`, `topology`, `user_tests`, `witness_keys` | further events of the history |
 //! | `deployment` | the images, commands, volumes and settings of containers |
 //! | `server_events` | the silences, restarts and changes of role of servers that have other users |
 //! | `system_state` | their state before a run and after it |
@@ -30,6 +30,7 @@ pub(crate) mod deployment;
 pub(crate) mod early_end;
 pub(crate) mod evidence;
 pub(crate) mod expectation;
+pub(crate) mod experiments;
 pub(crate) mod failure_events;
 pub(crate) mod fault_classes;
 pub(crate) mod final_wait;

@@ -86,6 +86,9 @@ pub struct FailingAddress {
     pub tried: usize,
     pub failed: usize,
     pub error: String,
+    /// The share that failed before the faults.
+    #[serde(default)]
+    pub usual_percent: u8,
 }
 
 /// The state of a service that has delivered nothing new.
@@ -162,11 +165,15 @@ impl ClientsSeen {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ConnectionDoubt {
-    /// Requests failed after the service was back, and then no longer. A balancer may since avoid their process.
+    /// The service turned a burst away before any fault, so it got only a few.
+    Limited,
+    /// All of them failed, although the kept ones had passed and no fault came since.
+    LockedOut,
+    /// Only from version 0.7: requests failed after the service was back, and then no longer.
     Relapsed,
-    /// The service turned quick ones away, and served so many a second. The counts end before the quick ones.
+    /// Only from version 0.7: it turned quick ones away, and served so many a second. The counts end before those.
     ServedAt(f64),
-    /// They failed, after the kept ones had passed, and no answer rules out a limit on connections.
+    /// Only from version 0.7: they failed, and no answer ruled out a limit.
     MayBeLimited,
 }
 
@@ -176,9 +183,11 @@ pub enum ConnectionDoubt {
 pub enum Exhausted {
     /// The requests that the system allows in some time.
     RateLimit,
-    /// The space in a collection, or in one answer.
+    /// The space in a collection.
     Space,
-    /// Perhaps the same: the reads of a list began to fail without a fault.
+    /// The time for accepting connections, which did not open within their timeout.
+    Listener,
+    /// Only from version 0.7: the reads of a list began to fail without a fault.
     Listing,
 }
 
@@ -266,7 +275,7 @@ pub struct PartSeen {
     /// Whether its latest failures are timeouts among answers that are slow too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_slow: bool,
-    /// Whether they are timeouts in reading a list that became slower as the load filled it.
+    /// Only from version 0.7: whether they are timeouts in reading a list that had become slower.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_outgrown: bool,
     /// In the first seconds of the load, unless a fault came earlier.

@@ -159,6 +159,11 @@ pub trait Connection: Send {
         true
     }
 
+    /// Returns whether the last request got its whole response, so that no late one can follow even after an error.
+    fn is_in_step(&self) -> bool {
+        false
+    }
+
     /// Returns whether the connection appears open, without sending anything.
     fn is_open(&self) -> bool;
 }

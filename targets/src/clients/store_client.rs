@@ -431,7 +431,7 @@ impl StoreClient {
         };
         match answer {
             // This drops the connection, because a late response could be mistaken for the next one.
-            Err(error) if error.meaning == ErrorClass::Doubtful => {
+            Err(error) if error.meaning == ErrorClass::Doubtful && !connection.is_in_step() => {
                 Err(if connection.may_have_effect() { error } else { ClientError::unsent(error) })
             }
             answer => {

@@ -269,6 +269,11 @@ impl Connection for HttpConnection {
         })
     }
 
+    fn is_in_step(&self) -> bool {
+        // The sender holds no connection during an exchange, and gets it back only with the whole response.
+        self.is_open()
+    }
+
     fn is_open(&self) -> bool {
         self.sender.web.as_ref().is_some_and(WebConnection::is_open)
     }

@@ -268,7 +268,10 @@ fn in_child(
     command.args(["--seed", &scenario.seed().to_string(), "--json", "--quiet", "--out"]).arg(root.path());
     let args = &scenario.args;
     command.args(args.containers.yes.then_some("--yes"));
-    let final_wait = scenario.plan().map(|plan| plan.longest_final_wait()).unwrap_or_default();
+    let final_wait = scenario
+        .plan()
+        .map(|plan| plan.longest_final_wait().saturating_add(plan.time_for_slow_recoveries()))
+        .unwrap_or_default();
     let mut limit = args.time_limit * 2 + args.recovery_limit * 3 + final_wait + args.check_limit + OVERHEAD;
     match attendant.terms(root.path(), limit)? {
         Some(terms) => {

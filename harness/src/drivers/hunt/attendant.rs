@@ -146,7 +146,7 @@ impl<'a> RunAttendant<'a> {
 impl Attendant for RunAttendant<'_> {
     fn terms(&mut self, root: &Path, run_limit: Duration) -> std::io::Result<Option<Terms>> {
         if self.may_wait == MayWait::No {
-            return Ok(None);
+            return Ok(Some(Terms { wait: Duration::ZERO, ..self.second_look.terms(self.scenario) }));
         }
         self.mailbox = Some(Mailbox::new(root, run_limit)?);
         Ok(Some(Terms { mailbox: self.mailbox.clone(), ..self.second_look.terms(self.scenario) }))

@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use results::compose::exit_code;
+use results::internal::thresholds::clients::SLOW_RECOVERY;
 use results::internal::{Awaited, FailureKind, FollowUp, Limit, Weight};
 
 use super::Hunter;
@@ -17,9 +18,6 @@ use crate::drivers::failure_search::sample::{Sample, Sampler, simulate_with};
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::drivers::failure_search::sighting::Sighting;
 use crate::engine::patience::Terms;
-
-/// Many systems reconnect or elect only after 30 s.
-const LONGER_WAIT: Duration = Duration::from_secs(45);
 
 /// What became of a run's failures that rest on a wait.
 pub(super) struct Look {
@@ -79,7 +77,7 @@ impl SecondLook {
     /// Returns the longer wait of a run.
     pub(super) fn terms(&self, scenario: &Scenario) -> Terms {
         let keeps_limit = self.has_own_limit || scenario.repeats_exactly();
-        let least = if keeps_limit { Duration::ZERO } else { LONGER_WAIT };
+        let least = if keeps_limit { Duration::ZERO } else { SLOW_RECOVERY };
         Terms {
             wait: scenario.args.recovery_limit.max(least),
             op_timeout: scenario.args.op_timeout.max(self.usual_timeout),

@@ -243,6 +243,7 @@ pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
             let extension = Rate::new(plan.rate, plan.concurrency, plan.serving_nodes()).max_extension;
             let longest = longest.saturating_add(extension.saturating_mul(3));
             let longest = longest.saturating_add(plan.longest_final_wait());
+            let longest = longest.saturating_add(plan.time_for_slow_recoveries() + plan.slow_limit);
             Ok(Estimate { missing: plan.refusal, seconds, longest })
         }
         Err(PlanError::Missing(reason)) => Ok(Estimate { missing: Some(reason), seconds, longest }),

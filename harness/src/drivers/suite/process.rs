@@ -11,8 +11,7 @@ use serde_json::Value as Json;
 
 use super::signals;
 
-/// The running program, even if its file has been replaced.
-pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
+pub(crate) use crate::engine::flags::rerun::THIS_PROGRAM;
 
 /// How often a child process is polled for its exit.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);

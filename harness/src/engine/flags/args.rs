@@ -23,6 +23,7 @@ use crate::faults::{Schedule, Trigger};
 pub(crate) const DEFAULT_RATE: f64 = 1000.0;
 /// The defaults of `--time-limit` and `--concurrency`.
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
+const DEFAULT_RECOVERY_LIMIT: Duration = Duration::from_secs(20);
 const DEFAULT_CONCURRENCY: Concurrency = Concurrency::PerNode(2);
 
 fn timeout_scope() -> impl TypedValueParser<Value = TimeoutScope> {
@@ -211,7 +212,8 @@ pub(crate) struct RunArgs {
     #[arg(skip)]
     pub(crate) is_driven: bool,
 
-    /// Time allowed for the system to recover after all faults are healed
+    /// Time allowed for the system to recover after all faults are healed. Without this flag, a slower system
+    /// passes if it is back within 70 s
     #[arg(long, default_value = "20s", value_parser = duration, value_name = "TIME", help_heading = "Checking")]
     pub(crate) recovery_limit: Duration,
     /// Time limit for checking the history
@@ -265,6 +267,11 @@ impl RunArgs {
     /// Returns whether the user or a search has chosen the length of the load.
     pub(crate) fn has_time_limit(&self) -> bool {
         self.given.time_limit || self.time_limit != DEFAULT_TIME_LIMIT
+    }
+
+    /// Returns whether the user or a search has stated how soon the system must recover.
+    pub(crate) fn has_recovery_limit(&self) -> bool {
+        self.given.recovery_limit || self.recovery_limit != DEFAULT_RECOVERY_LIMIT
     }
 
     /// Returns whether the user or a search has chosen the number of clients.

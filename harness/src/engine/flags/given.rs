@@ -9,6 +9,7 @@ pub(crate) struct Given {
     pub(crate) op_timeout: bool,
     pub(crate) concurrency: bool,
     pub(crate) time_limit: bool,
+    pub(crate) recovery_limit: bool,
 }
 
 impl FromArgMatches for Given {
@@ -18,6 +19,7 @@ impl FromArgMatches for Given {
             op_timeout: is_given("op_timeout"),
             concurrency: is_given("concurrency"),
             time_limit: is_given("time_limit"),
+            recovery_limit: is_given("recovery_limit"),
         })
     }
 

@@ -16,6 +16,8 @@ use crate::engine::backend::BackendKind;
 use crate::engine::lookup::target_by_name;
 
 const RUN: &str = "run";
+/// The running program, even if its file has been replaced.
+pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
 
 // Both are computed once, because a suite plans up to 10,000 cases.
 static DEFINITIONS: LazyLock<Vec<Arg>> = LazyLock::new(|| definition().get_arguments().cloned().collect());
@@ -63,6 +65,7 @@ fn differs_from_its_absence(id: &str, args: &RunArgs) -> bool {
             let may_have_round = args.has_default_faults() || args.schedule.is_some();
             args.given.time_limit && may_have_round && args.endpoint.is_empty()
         }
+        "recovery_limit" => args.given.recovery_limit,
         _ => false,
     };
     let is_simulated = args.backend == Some(BackendKind::Simulated);
@@ -113,6 +116,7 @@ fn shortened(command: &str) -> Option<String> {
     let mut args = parse(rest.iter().map(String::as_str)).ok()?;
     args.given.concurrency = false;
     args.given.time_limit = false;
+    args.given.recovery_limit = false;
     // The default size of a target file is unknown, because the file may have changed.
     if let Some(target) =
         targets::internal::built_in_targets().iter().find(|target| target.name() == args.target)

@@ -65,8 +65,9 @@ impl HealedRun<'_> {
                     tried: last.tried,
                     failed: last.errors.len(),
                     error: last.errors.last().cloned().unwrap_or_default(),
+                    usual_percent: 0,
                 };
-                let seconds = self.plan.recovery_limit.as_secs_f64();
+                let seconds = self.plan.recovery_limit.max(self.plan.slow_limit).as_secs_f64();
                 waits::record(self.recorder, Some(seconds), Sought::Address(failing));
             }
         }

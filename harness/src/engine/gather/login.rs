@@ -102,18 +102,19 @@ impl HealedRun<'_> {
         let is_active =
             |node: &str| nodes.len() == 1 || recorder.ledger(|it| it.takes_changes(node)) == Some(true);
         for (home, node) in nodes.iter().enumerate().filter(|(_, node)| is_active(node)) {
+            let limit = plan.recovery_limit.max(self.slow_time_left());
             let mut logins = Logins {
                 run: self,
                 requests,
                 home,
-                deadline: Instant::now() + plan.recovery_limit + plan.op_timeout,
+                deadline: Instant::now() + limit + plan.op_timeout,
                 missing: 1,
                 streak: if was_flawless { LOGIN_STREAK } else { 1 },
                 error: LoginError::Failed("it got no answer".to_owned()),
                 is_credential_alive: false,
             };
             self.gather(&mut logins, load).await?;
-            let seconds = plan.recovery_limit.as_secs_f64();
+            let seconds = limit.as_secs_f64();
             match logins.error {
                 _ if logins.missing == 0 || interrupt.is_raised() => {}
                 LoginError::Refused(error) => {

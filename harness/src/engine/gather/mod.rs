@@ -5,7 +5,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `recovery` | the recovery phase: the clients, the parts and the nodes |
+//! | `recovery` | the recovery phase: the clients, the parts, bursts of new connections and the nodes |
 //! | `final_reads` | the final phase: lagging nodes, missing elements and unfinished jobs |
 //! | `first_reads`, `login` | a baseline for rare reads; a new login, before the faults and after them |
 //! | `addresses` | new connections to the balancer or the reader of running servers |
@@ -35,8 +35,8 @@ use std::time::Duration;
 
 use machines::interrupt::Interrupt;
 use machines::nodes::Cluster;
-use results::internal::Awaited;
 use results::internal::thresholds::asking::MAX_EXTENSIONS;
+use results::internal::{Awaited, Ledger};
 use targets::clients::external::Programs;
 
 use super::load::rate::Rate;
@@ -59,6 +59,8 @@ pub(super) struct HealedRun<'a> {
     pub(super) interrupt: &'a Interrupt,
     pub(super) patience: &'a Patience,
     pub(super) rate: Rate,
+    /// When the recovery phase began.
+    pub(super) began: u64,
 }
 
 /// Where the claim of a wait stands.
@@ -74,6 +76,8 @@ enum Claim<Need> {
 /// A way to give a system more time before it is accused.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Extension {
+    /// The user has stated no limit, and a circuit breaker or a backoff may only take long.
+    SlowSystem,
     /// A hunt holds its other runs, which may have slowed this one down.
     IdleMachine,
     /// The same, and operations get a longer timeout too.
@@ -123,6 +127,9 @@ impl HealedRun<'_> {
     ) -> Option<(Duration, Extension)> {
         for how in extensions {
             let granted = match how {
+                // A silent node is no accusation.
+                Extension::SlowSystem if awaited == Awaited::FinalReads => None,
+                Extension::SlowSystem => self.wait_for_slow_system(),
                 Extension::IdleMachine => {
                     self.patience.longer_wait(awaited, self.recorder, self.interrupt).await
                 }
@@ -136,6 +143,28 @@ impl HealedRun<'_> {
             }
         }
         None
+    }
+
+    /// Returns the time since the last healing. The start of the recovery stands for it on servers that have other
+    /// users, because their incidents have no known end.
+    fn since_healing(self) -> Duration {
+        let is_shared = self.plan.backend.kind().capabilities().is_shared();
+        let healing = self.recorder.ledger(Ledger::last_healing).filter(|_| !is_shared);
+        self.since(healing.unwrap_or(self.began))
+    }
+
+    /// Returns what is left of the time that a system gets without a stated limit.
+    pub(super) fn slow_time_left(self) -> Duration {
+        self.plan.slow_limit.saturating_sub(self.since_healing())
+    }
+
+    fn wait_for_slow_system(self) -> Option<Duration> {
+        let left = Some(self.slow_time_left()).filter(|left| !left.is_zero())?;
+        self.progress.println(&format!(
+            "the system has not recovered yet; waiting up to {} s more, because no --recovery-limit is given",
+            left.as_secs() + 1
+        ));
+        Some(left)
     }
 
     /// Returns for how long the system may go on shedding load, if the added clients may have caused that.

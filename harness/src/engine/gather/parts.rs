@@ -32,6 +32,7 @@ pub(in crate::engine) fn of(plan: &Plan, patience: &Arc<Patience>, recorder: &Ar
         has_own_code: plan.has_own_code(),
         baseline: Baseline::of(&plan.schedule.steps, plan.time_limit),
         limit: plan.quiet_limit(),
+        slow_limit: plan.slow_limit,
         job_time: if delivery == Some(Delivery::Jobs) { job_time } else { Duration::ZERO },
         stoppable: stoppable(plan),
         longer_wait: longer_wait(Awaited::Delivery, patience, recorder),

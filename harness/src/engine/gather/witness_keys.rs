@@ -110,7 +110,7 @@ impl HealedRun<'_> {
         if !event.unowned.is_empty() {
             waits::record(
                 self.recorder,
-                Some(self.plan.recovery_limit.as_secs_f64()),
+                Some(self.plan.recovery_limit.max(self.plan.slow_limit).as_secs_f64()),
                 Sought::Slots(event.unowned),
             );
         }

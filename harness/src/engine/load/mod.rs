@@ -10,6 +10,7 @@
 //! | `steady` | asks at a fixed pace beside the load, to measure a limit |
 //! | `reader` | reads at a reader endpoint beside the load |
 //! | `renewal` | lets some clients connect anew |
+//! | `bursts`, `lockout` | open many new connections at once; back off from a limit that those have met |
 //! | `rate` | applies `--rate` after the load |
 //! | `backlog` | holds the load back for workers |
 //! | `releases` | lets the holders of a lock finish while others wait for it |
@@ -17,10 +18,12 @@
 
 mod answers;
 pub(in crate::engine) mod backlog;
+pub(in crate::engine) mod bursts;
 pub(in crate::engine) mod changes;
 mod crowding;
 mod growth;
 pub(in crate::engine) mod holders;
+mod lockout;
 mod ramp;
 pub(crate) mod rate;
 pub(in crate::engine) mod reader;
@@ -47,8 +50,10 @@ use crate::engine::patience::Patience;
 use crate::faults::runner::parts::Parts;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
+use bursts::Bursts;
 use crowding::Crowding;
 use growth::Growth;
+use lockout::Lockout;
 pub(in crate::engine) use ramp::Ramp;
 pub(in crate::engine) use renewal::Renewal;
 pub(in crate::engine) use steady::WithSteadyClient;
@@ -115,6 +120,11 @@ pub struct Load {
     /// So many of the steady client's threads keep their connection.
     steady_lanes: u32,
     pub(in crate::engine) renewal: Renewal,
+    pub(in crate::engine) bursts: Option<Bursts>,
+    /// `None` unless the service limits its new connections.
+    pub(in crate::engine) lockout: Option<Lockout>,
+    /// Whether a client whose `info` came with an HTTP status goes on, with its connection, as the next process.
+    pub(in crate::engine) keeps_answered_clients: bool,
     /// Counts how often the client of each thread was replaced without an `info`.
     generations: Vec<u32>,
 }
@@ -161,6 +171,9 @@ impl Load {
             parts: None,
             failures: Arc::default(),
             renewal: Renewal::default(),
+            bursts: None,
+            lockout: None,
+            keeps_answered_clients: false,
             generations: vec![0; threads.len()],
             clients: options.concurrency,
             growth: None,
@@ -263,6 +276,7 @@ impl Load {
                 generation: self.generations[t as usize],
                 op,
                 timeout: self.options.op_timeout,
+                keeps_answered_client: self.keeps_answered_clients,
             })
             .map_err(|_| LoadError::WorkerLost)
     }
@@ -316,7 +330,9 @@ impl Load {
         if is_renewed || event.event_type == EventType::Info {
             self.replace_process(thread)?;
         }
-        match pause {
+        let is_of_load = !self.is_steady(thread);
+        let lockout = self.lockout.as_mut().filter(|_| is_of_load);
+        match pause.max(lockout.and_then(|lockout| lockout.pause_after(thread, &event))) {
             _ if !self.is_steady(thread) && self.dismisses(thread) => {}
             Some(pause) => drop(self.paused.insert((event.time + pause.as_nanos() as u64, id))),
             None => self.free.push_back(id),

@@ -35,12 +35,19 @@ fn needs_session(plan: &Plan) -> bool {
     plan.has_client_program() || plan.custom.is_some() || plan.workload.requires().iter().any(is_of_session)
 }
 
+/// Returns whether the user's service is under test, and each of its operations could have a connection of its own.
+pub(super) fn is_stateless_service(plan: &Plan) -> bool {
+    // An HTTP server without roles can have several processes behind its port too.
+    let is_own = plan.has_own_code() || plan.has_http_client();
+    let is_stateless = !needs_session(plan) && plan.scenarios.is_none() && !plan.workload.takes_turns();
+    is_own && is_stateless && plan.may_connect_further()
+}
+
 impl Renewal {
-    /// Returns `None` unless the user's service is under test, and may get a connection for each operation.
+    /// Returns `None` unless such a service has no other users.
     pub(in crate::engine) fn constant(plan: &Plan) -> Option<Self> {
-        let is_own = plan.has_own_code() && !plan.backend.kind().capabilities().is_shared();
-        let is_stateless = !needs_session(plan) && plan.scenarios.is_none() && !plan.workload.takes_turns();
-        (is_own && is_stateless && plan.may_connect_further()).then(Renewal::at_each_operation)
+        let is_shared = plan.backend.kind().capabilities().is_shared();
+        (is_stateless_service(plan) && !is_shared).then(Renewal::at_each_operation)
     }
 
     pub(super) fn at_each_operation() -> Self {

@@ -40,6 +40,7 @@ pub(super) struct Call {
     pub(super) generation: u32,
     pub(super) op: Op,
     pub(super) timeout: Duration,
+    pub(super) keeps_answered_client: bool,
 }
 
 pub(super) struct Completion {
@@ -138,7 +139,9 @@ impl Worker {
                 Outcome::Fail(error) => (EventType::Fail, call.op.value, Some(error)),
                 Outcome::Info(error) => (EventType::Info, call.op.value, Some(error)),
             };
-            if event_type == EventType::Info {
+            let status =
+                error.as_ref().and_then(|error| model::error_code::as_status(error.code.as_deref()?));
+            if event_type == EventType::Info && !(call.keeps_answered_client && status.is_some()) {
                 // The next process needs a new connection, because this one may still deliver a late
                 // answer. A program whose library reconnects hands its client on to that process.
                 self.client = None;

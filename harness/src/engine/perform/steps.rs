@@ -117,6 +117,9 @@ pub(super) fn perform(
         (ran, cleanup) = execute(plan, environment?, &runtime, &recorder, crashes, progress, controls);
         ran.map_err(AnyError::from)
     });
+    if ran.is_ok() {
+        super::control::record(plan, &recorder, progress, interrupt);
+    }
     let trace = simulation.as_ref().map(|simulation| simulation.finish(&recorder));
     storage.end(plan, &mut record, &recorder, simulation.as_ref().zip(trace.as_ref()))?;
     drop(simulation);

@@ -386,6 +386,7 @@ impl Phases<'_> {
         };
         self.programs.on_exit(crashes::of_clients(self.recorder));
         let first_delivery = self.prepare_load(&mut load, set_up).await?;
+        Box::pin(self.measure_bursts(&mut load)).await;
         if self.interrupt.is_raised() {
             return Ok(());
         }
@@ -452,6 +453,7 @@ impl Phases<'_> {
             interrupt: self.interrupt,
             patience: self.patience,
             rate: self.rate(),
+            began: healed_at,
         };
         let recovery = RecoveryPhase {
             run,

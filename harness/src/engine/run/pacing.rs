@@ -39,7 +39,9 @@ pub(super) fn of(plan: &Plan, parts: &Parts) -> Pacing {
         plan.scenarios.as_ref().map_or(Duration::ZERO, |_| plan.quiet_limit() + 3 * plan.op_timeout);
     Pacing {
         time_limit: plan.time_limit,
-        recovery_limit: plan.recovery_limit + blocked,
+        recovery_limit: (plan.recovery_limit + blocked).max(plan.slow_limit),
+        slow_after: (plan.slow_limit > plan.recovery_limit + blocked)
+            .then_some(plan.recovery_limit + blocked),
         rate: if backlog::is_followed(plan, parts) { backlog::SLOW_RATE } else { plan.rate },
         required: classes.chain(plan.fault_kinds.iter().cloned()).collect(),
         requires_every_step: plan.fault_timing.interval.is_none(),
@@ -117,6 +119,9 @@ impl<G: Generator> UnderFaults<G> {
 impl<G: Generator> Generator for UnderFaults<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         self.is_over |= self.early_end.is_raised() || self.status.is_stuck();
+        // Only a system that recovers slowly gets more than the usual extension.
+        let usual_end = self.end.saturating_add(runner::MAX_EXTENSION.as_nanos() as u64);
+        self.is_over |= ctx.time >= usual_end && !self.status.has_been_slow();
         if ctx.time >= self.end && !self.is_over {
             if self.status.needs_load() {
                 // The recovery from its last fault belongs to the round.

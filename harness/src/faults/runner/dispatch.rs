@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use results::internal::SlowRecoveryEvent;
 use results::nemesis::events::StepPanicEvent;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
@@ -43,6 +44,7 @@ impl FaultRunner {
         let mut running = RunningSteps::default();
         let mut parts = BetweenFaults::default();
         while !*stop.borrow() && stop.has_changed().is_ok() {
+            parts.expect(self, pacer.upcoming());
             pacer.observe_parts(parts.poll(self, pacer.calm(elapsed()), stop).await);
             let now = elapsed();
             pacer.observe(now, load.and_then(LoadStatus::served));
@@ -50,7 +52,12 @@ impl FaultRunner {
                 pacer.observe_refusal();
             }
             pacer.observe_clients(load.is_some_and(|load| load.awaits_clients.load(Relaxed)));
+            let mut slow_recovery = pacer.slow_recovery(now);
+            load.inspect(|load| _ = load.has_been_slow.fetch_or(slow_recovery.is_some(), Relaxed));
             while let Some((step, waited)) = pacer.start_next(now) {
+                if let Some(time) = slow_recovery.take() {
+                    record_event(&self.recorder, &SlowRecoveryEvent { seconds: time.as_secs_f64() });
+                }
                 load.inspect(|load| load.has_fault_begun.store(true, Relaxed));
                 delays.steps_begun += 1;
                 parts.note_start(self, &step);

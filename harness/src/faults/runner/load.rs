@@ -20,12 +20,13 @@ pub(crate) struct LoadStatus {
     pub(super) is_stuck: AtomicBool,
     pub(super) awaits_clients: AtomicBool,
     pub(super) has_fault_begun: AtomicBool,
-    /// The number of steps that want no load.
+    pub(super) has_been_slow: AtomicBool,
+    /// The number of steps and bursts that want no load.
     idle_steps: AtomicU64,
 }
 
 /// The clients send nothing until this is dropped.
-pub(super) struct Idle<'a>(&'a LoadStatus);
+pub(crate) struct Idle<'a>(&'a LoadStatus);
 
 impl Drop for Idle<'_> {
     fn drop(&mut self) {
@@ -46,6 +47,7 @@ impl LoadStatus {
             is_stuck: AtomicBool::new(false),
             awaits_clients: AtomicBool::new(false),
             has_fault_begun: AtomicBool::new(false),
+            has_been_slow: AtomicBool::new(false),
             idle_steps: AtomicU64::new(0),
         }
     }
@@ -88,12 +90,17 @@ impl LoadStatus {
         self.has_fault_begun.load(Relaxed)
     }
 
+    /// Returns whether a fault has waited for a recovery past the usual limit.
+    pub(crate) fn has_been_slow(&self) -> bool {
+        self.has_been_slow.load(Relaxed)
+    }
+
     /// Returns whether the load may end early, because its next trial waits for a recovery that is overdue.
     pub(crate) fn is_stuck(&self) -> bool {
         self.is_stuck.load(Relaxed)
     }
 
-    pub(super) fn hold_back(&self) -> Idle<'_> {
+    pub(crate) fn hold_back(&self) -> Idle<'_> {
         self.idle_steps.fetch_add(1, Relaxed);
         Idle(self)
     }

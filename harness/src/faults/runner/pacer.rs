@@ -28,7 +28,7 @@ use crate::faults::schedule::Step;
 use crate::faults::selector::NodeSelector;
 use crate::faults::trigger::Trigger;
 
-/// The load never lasts more than this beyond its time limit.
+/// The load lasts at most this long beyond its time limit, unless the system recovers slowly.
 pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
 /// Without a given time limit, the load goes on until the first round is complete, for at most this long in all.
 pub(crate) const FIRST_ROUND_LIMIT: Duration = Duration::from_secs(90);
@@ -47,6 +47,8 @@ pub(crate) struct Pacing {
     pub(crate) time_limit: Duration,
     /// The load is not extended for a system that has been healed and unavailable for this long.
     pub(crate) recovery_limit: Duration,
+    /// A recovery that takes longer is reported. `None` if the system gets no more time than that.
+    pub(crate) slow_after: Option<Duration>,
     /// Operations per second over all clients; 0 for no limit.
     pub(crate) rate: f64,
     /// The faults that must take effect at least once, as `class` or `class:kind`.
@@ -314,7 +316,7 @@ impl Pacer {
         match self.parts {
             Readiness::Testing => return true,
             Readiness::Overdue | Readiness::Failed => return false,
-            Readiness::Working | Readiness::Awaited => {}
+            Readiness::Working | Readiness::Awaited | Readiness::Late => {}
         }
         if self.is_service_overdue(now) {
             return false;
@@ -361,13 +363,30 @@ impl Pacer {
             && match self.parts {
                 Readiness::Testing => false,
                 Readiness::Overdue | Readiness::Failed => true,
-                Readiness::Working | Readiness::Awaited => self.is_service_overdue(now),
+                Readiness::Working | Readiness::Awaited | Readiness::Late => self.is_service_overdue(now),
             }
     }
 
     /// Returns whether the step begins without waiting for the parts.
     fn keeps_its_time(&self, step: &Step) -> bool {
         self.pacing.requires_every_step && !step.always_awaits_parts()
+    }
+
+    /// Returns the next step, and those that begin before it ends.
+    pub(super) fn upcoming(&self) -> impl Iterator<Item = &Step> {
+        let end = self.pending.front().map_or(0, end_ms);
+        self.pending
+            .iter()
+            .take(1)
+            .chain(self.pending.iter().skip(1).take_while(move |step| step.at_ms < end))
+    }
+
+    /// Returns the time since the last healing, if the next step has waited for a recovery past the usual limit.
+    pub(super) fn slow_recovery(&self, now: Duration) -> Option<Duration> {
+        let is_awaited = self.running.is_empty() && matches!(self.waiting, Some(Wait::Service | Wait::Parts));
+        let waited = now.saturating_sub(self.next_due()?);
+        let since_healing = now.saturating_sub(self.healed.values().map(|healed| healed.at).max()?);
+        (is_awaited && waited.min(since_healing) > self.pacing.slow_after?).then_some(since_healing)
     }
 
     pub(super) fn waiting(&self) -> Option<Wait> {
@@ -448,7 +467,7 @@ impl Pacer {
     fn awaits_parts(&self, step: &Step) -> bool {
         match self.parts {
             Readiness::Working => false,
-            Readiness::Overdue | Readiness::Testing | Readiness::Failed => true,
+            Readiness::Late | Readiness::Overdue | Readiness::Testing | Readiness::Failed => true,
             Readiness::Awaited => {
                 let aims_at_recovery = awaits_event(step) && !matches!(step.after, Some(Trigger::Job(_)));
                 let could_cure = self.running.is_empty() || step.fault.brings_down();

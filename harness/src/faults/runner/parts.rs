@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `work` | **start here**: what each client and worker has done lately |
 //! | `baseline`, `between_faults` | whether the first fault, and each next one, may begin |
+//! | `connections` | asks for bursts of new connections before a restart of the user's code |
 //! | `worker_test` | stops the workers that work, to tell a standby from a worker that is stuck |
 //! | `upgrade` | waits until a new version has done real work |
 //!
@@ -12,6 +13,7 @@
 
 mod baseline;
 mod between_faults;
+mod connections;
 pub(super) mod upgrade;
 mod work;
 mod worker_test;
@@ -26,6 +28,7 @@ use results::internal::{FailedUpgradeEvent, StuckPartEvent};
 
 pub(crate) use baseline::Baseline;
 pub(super) use between_faults::{BetweenFaults, Readiness};
+use connections::ConnectionTest;
 pub(crate) use work::{Delivery, Since, Work};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -41,6 +44,8 @@ pub(crate) struct PartSettings {
     pub(crate) baseline: Baseline,
     /// The time that a part has to work again.
     pub(crate) limit: Duration,
+    /// A broken part is not accused until this long after healing, if that is later.
+    pub(crate) slow_limit: Duration,
     /// For how long the harness holds each job.
     pub(crate) job_time: Duration,
     /// The nodes that a test may stop.
@@ -75,6 +80,7 @@ pub(crate) struct Parts {
     pub(crate) settings: Option<PartSettings>,
     work: Mutex<Work>,
     demand: Mutex<Demand>,
+    connections: Mutex<ConnectionTest>,
     failure: OnceLock<PartFailure>,
 }
 
@@ -85,6 +91,10 @@ impl Parts {
 
     pub(crate) fn work(&self) -> MutexGuard<'_, Work> {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn connections(&self) -> MutexGuard<'_, ConnectionTest> {
+        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn delivery(&self) -> Option<Delivery> {

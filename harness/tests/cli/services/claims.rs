@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{assert_says, run};
-use crate::program::{Ended, TestDir, schedule};
+use crate::program::{Ended, TestDir, is_installed, schedule};
 use crate::verdicts::dir_with_redis;
 
 const TARGET: &str = r#"
@@ -69,10 +69,42 @@ fn live_an_api_node_that_refuses_changes_beside_its_peer_has_not_recovered() {
 
 #[test]
 fn live_a_broken_process_is_found_although_the_clients_have_left_it_for_its_peer() {
-    for flaw in ["process", "process-reads"] {
-        let Some((_dir, ended)) = api(flaw, "--recovery-limit 6s") else { return };
-        assert_says(&ended.with_code(3), "before the faults");
+    for flaw in ["process", "process-reads", "process-changes"] {
+        let Some((_dir, ended)) = api(flaw, SHORT_LIMIT) else { return };
+        assert_says(&ended.with_code(3), "keep failing");
     }
+}
+
+#[test]
+fn live_a_restart_of_the_service_does_not_hide_a_broken_process() {
+    let Some(dir) = project("db-1") else { return };
+    dir.file("target.toml", &TARGET.replace("count = 2", ""));
+    let kill = |id: u64, node| {
+        let fault = json!({"class": "kill", "aim": "one", "nodes": [node]});
+        json!({"id": id, "at_ms": 2000 + 1000 * id, "for_ms": 500, "fault": fault, "awaits_recovery": id > 0})
+    };
+    dir.file("kill.json", &schedule(&[kill(0, "db-1"), kill(1, "api-1")]));
+    let ended = run(&dir, &format!("target.toml --opt flaw=process {LOAD} {SHORT_LIMIT}"));
+    assert_says(&ended.with_code(3), "keep failing");
+    assert_eq!(dir.history().iter().filter(|event| is_installed(event, "kill")).count(), 1);
+}
+
+#[test]
+fn live_a_client_keeps_its_connection_after_an_error_status() {
+    let Some(dir) = project("db-1") else { return };
+    dir.file("target.toml", &TARGET.replace("count = 2", ""));
+    // A run with a single client opens no further connection.
+    let load = LOAD.replace("-c 2", "-c 1");
+    let _ = run(&dir, &format!("target.toml --opt flaw=old-friends {load} {SHORT_LIMIT}")).with_code(0);
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_service_that_is_back_after_the_usual_limit_passes_unless_that_limit_is_stated() {
+    let Some((_dir, ended)) = api("breaker", "") else { return };
+    assert_says(&ended.with_code(0), "No violation found, but the system needed");
+    let Some((_dir, ended)) = api("breaker", "--recovery-limit 20s") else { return };
+    assert_says(&ended.with_code(3), "--recovery-limit 20s");
 }
 
 /// Runs a single API node. Without `--min-operations`, requests that hang do not lengthen the load.
@@ -87,32 +119,29 @@ fn single_api(flaw: &str, flags: &str) -> Option<(TestDir, Ended)> {
 #[test]
 fn live_a_process_that_hangs_is_found_with_two_clients_and_also_by_check() {
     let Some((dir, ended)) = single_api("process-hangs", "-t 4s") else { return };
-    let ended = ended.with_code(3);
-    assert_says(&ended, "before the faults");
-    assert_says(&ended, "has not tested whether the service limits connections");
+    assert_says(&ended.with_code(3), "keep failing");
     let _ = super::execute(&dir, "check runs/latest").with_code(3);
 }
 
 #[test]
 fn live_a_service_that_limits_new_connections_passes_also_in_check() {
     let Some((dir, ended)) = single_api("connection-rate", "-t 4s --op-timeout 10s") else { return };
-    assert_says(&ended.with_code(0), "quick new connections failed");
+    assert_says(&ended.with_code(0), "the service limits new connections");
     let _ = super::execute(&dir, "check runs/latest").with_code(0);
 }
 
 #[test]
-fn live_a_run_without_faults_shows_a_limit_on_connections() {
+fn live_a_run_without_faults_does_not_provoke_a_limit_on_connections() {
     let Some(dir) = project("db-1") else { return };
     dir.file("target.toml", &TARGET.replace("count = 2", ""));
     let load = "--faults none -t 2s -r 100 -c 2 --min-operations 150 --op-timeout 10s";
-    let ended = run(&dir, &format!("target.toml --opt flaw=connection-rate {load} {SHORT_LIMIT}"));
-    assert_says(&ended.with_code(0), "quick new connections failed");
+    let _ = run(&dir, &format!("target.toml --opt flaw=connection-rate {load} {SHORT_LIMIT}")).with_code(0);
 }
 
 #[test]
-fn live_connections_that_time_out_come_with_a_doubt_about_their_timeout() {
+fn live_a_server_that_accepts_no_connection_even_with_more_time_has_not_recovered() {
     let Some((_dir, ended)) = single_api("deaf", "-t 7s") else { return };
-    assert_says(&ended.with_code(3), "has not tested whether the servers are only slow to accept");
+    assert_says(&ended.with_code(3), "did not recover");
 }
 
 #[test]
@@ -149,9 +178,16 @@ fn live_rare_reads_that_mostly_fail_are_asked_for_and_have_their_own_fingerprint
 }
 
 #[test]
-fn live_a_list_that_no_read_returns_after_a_fault_comes_with_a_doubt_about_its_length() {
+fn live_a_list_that_no_read_returns_after_a_fault_is_broken_if_a_fresh_system_returns_it() {
     let Some((_dir, ended)) = api("all-reads", SHORT_LIMIT) else { return };
-    assert_says(&ended.with_code(3), "has not tested whether its own load made the list too long");
+    assert_says(&ended.with_code(3), "The list is not too long");
+}
+
+#[test]
+fn live_a_list_that_a_fresh_system_does_not_return_either_is_no_accusation_also_in_check() {
+    let Some((dir, ended)) = api("long-list", SHORT_LIMIT) else { return };
+    assert_says(&ended.with_code(2), "on a fresh system without faults");
+    let _ = super::execute(&dir, "check runs/latest").with_code(2);
 }
 
 #[test]

@@ -14,11 +14,12 @@ reads = itertools.count()
 logins = itertools.count()
 connections = itertools.count()
 has_lost_db = False
+lost_db_at = 0
 allowed_at = 0
 
 
 def ask(command):
-    global has_lost_db
+    global has_lost_db, lost_db_at
     host, port = DB.rsplit(":", 1)
     try:
         with socket.create_connection((host, int(port)), timeout=2) as connection:
@@ -28,6 +29,7 @@ def ask(command):
             raise OSError("no answer")
     except OSError:
         has_lost_db = True
+        lost_db_at = time.monotonic()
         raise
     return [int(line) for line in lines if line.isdigit()]
 
@@ -47,6 +49,8 @@ def refuses(is_change):
         return has_lost_db and is_over_rate()
     if FLAW == "silent-connections" and number in (30, 31):
         time.sleep(11)
+    if FLAW == "breaker":
+        return has_lost_db and time.monotonic() < lost_db_at + 25
     if FLAW == "steady-errors":
         return number % 10 == 9
     if FLAW == "standby":
@@ -66,7 +70,7 @@ def refuses(is_change):
 
 
 class Handler(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1" if FLAW.startswith("process") or FLAW == "connection-rate" else "HTTP/1.0"
+    protocol_version = "HTTP/1.1" if FLAW.startswith("process") or FLAW in ("connection-rate", "old-friends") else "HTTP/1.0"
 
     def setup(self):
         super().setup()
@@ -101,11 +105,14 @@ class Handler(BaseHTTPRequestHandler):
             return self.reply(507)
         if self.is_fragile and has_lost_db and FLAW == "process-hangs":
             time.sleep(600)
-        if self.is_fragile and has_lost_db and not (is_change and FLAW == "process-reads"):
+        is_spared = FLAW == ("process-reads" if is_change else "process-changes")
+        if self.is_fragile and has_lost_db and not is_spared:
             return self.reply(500, Connection="close")
         try:
             # A standby, too, notices that Redis is gone.
             ask("SCARD orders")
+            if FLAW == "long-list" and not is_change and len(ask(command)) > 150:
+                return self.reply(500)
             return self.reply(503) if refuses(is_change) else self.reply(200, str(ask(command)))
         except OSError:
             return self.reply(500)
@@ -123,7 +130,7 @@ class Server(ThreadingHTTPServer):
     def verify_request(self, request, client_address):
         if FLAW == "deaf" and has_lost_db:
             time.sleep(600)
-        if FLAW == "lockout" and has_lost_db:
+        if FLAW in ("lockout", "old-friends") and has_lost_db:
             # A server that closes after the request has come leaves the client no choice of errors.
             request.recv(4096)
             return False

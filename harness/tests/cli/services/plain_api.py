@@ -15,6 +15,7 @@ allowed_at = 0
 under_way = 0
 has_tripped = False
 has_lost_db = False
+has_written = False
 
 
 def connect():
@@ -65,10 +66,11 @@ def is_over_rate():
 
 def is_shed(is_write):
     """Trips once when more than two requests overlap, and refuses its kind of them until the file `cooled` exists."""
-    global under_way, has_tripped
+    global under_way, has_tripped, has_written
     is_of_kind = {"sheds-writes": is_write, "sheds-reads": not is_write}.get(HABIT, True)
     # Before a fault, no write may have succeeded yet, and failures of one kind would pass for usual.
-    can_trip = HABIT == "sheds-at-once" or has_lost_db
+    has_written |= is_write
+    can_trip = (HABIT == "sheds-at-once" and has_written) or has_lost_db
     with lock:
         under_way += 1
         has_tripped |= under_way > 2 and is_of_kind and can_trip

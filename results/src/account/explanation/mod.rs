@@ -65,6 +65,7 @@ impl Explanation {
         };
         reported::add_others(&record, by_servers.as_ref(), &mut explanation);
         waits::amend(&record, &mut explanation);
+        parts::lead_with_slow_recovery(&record, &mut explanation);
         explanation.notes.extend(outcomes::notes(&record, explanation.outcome));
         explanation.notes.extend(crate::account::room::revisions(log));
         user_tests::amend(&record, &mut explanation);

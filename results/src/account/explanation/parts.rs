@@ -1,30 +1,26 @@
 //! Explains a single part that has not recovered, and the tests that a run has made of its workers.
 
-use checkers::{EventType, Extra};
+use checkers::Extra;
 
-use super::Explanation;
 use super::faults::Faults;
 use super::onset::failing_since;
 use super::record::Record;
+use super::{Explanation, Outcome};
 use crate::account::log_step::LogStep;
 use crate::evidence::answers::is_served;
 use crate::evidence::claims::unseen::last_healing;
-use crate::evidence::ledger::entries::Seen;
 use crate::evidence::wording::{self, is_dropped_connection};
 use crate::judgement::rules::recovery::{FAILING_LOGIN, Unrecovered, beside_clients};
+use crate::record::experiments::{BurstsEvent, ControlEvent, SlowRecoveryEvent};
 use crate::record::nemesis::Crash;
 use crate::record::nemesis::events::{FromValue, phase};
 use crate::record::parts::{StuckPart, StuckPartEvent, WorkerTestEvent};
-use crate::record::recovery_wait::{ClientsSeen, ConnectionDoubt, PartSeen};
-use crate::text::words::{clean, distinct, list, moment, sentence};
+use crate::record::recovery_wait::ClientsSeen;
+use crate::text::words::{clean, counted, distinct, list, moment, sentence};
 
 pub(super) const CORRECT_CLIENT: &str =
     "Correct the library or the client; nodes/*/client.log has the whole error";
 const MORE_TIME: &str = "If it only needs more time, raise --recovery-limit";
-const UNTESTED_LENGTH: &str = "The run has not tested whether its own load made the list too long to read. If the \
-                               reads also fail with --faults none, that is the cause.";
-const UNTESTED_LIMIT: &str = "The failures began when the run gave each request a new connection. It has not tested \
-                              whether the service limits connections on purpose; run with --faults none to see that.";
 const UNTESTED_LOCKOUT: &str = "The server dropped most connections, and the clients opened a new one each time. The \
                                 run has not tested whether that alone kept them over a limit on connections; lower \
                                 --rate to see that.";
@@ -96,7 +92,7 @@ pub(super) fn name_unrecovered(record: &Record<'_>, general: Explanation) -> Exp
     };
     match unrecovered {
         Unrecovered::Part(part) => {
-            explanation.notes.extend(is_unreadable_list(record, &part).then(|| UNTESTED_LENGTH.to_owned()));
+            explanation.notes.extend(note_on_control(record));
             let part_of_log = format!(" from {} on", record.in_logs(since));
             if let Some(step) = explanation.log_step.take_if(|step| step.nodes.is_empty()) {
                 explanation.advise_reading(LogStep { part: part_of_log, ..step });
@@ -136,12 +132,14 @@ fn name_crashing_client(record: &Record<'_>, general: Explanation) -> Explanatio
 /// Names the harmless causes that would leave the same failures of connections.
 pub(super) fn notes_on_connections(record: &Record<'_>) -> impl Iterator<Item = String> {
     let seen = ClientsSeen::of(record.log).unwrap_or_default();
-    let limit = (seen.connection_doubt == Some(ConnectionDoubt::MayBeLimited)).then_some(UNTESTED_LIMIT);
     let is_dropped = |fields: &Extra| is_dropped_connection(&wording::text(Some(fields)));
     let may_be_locked_out = seen.unserved > 0 && seen.down.error.is_none();
     let lockout = (may_be_locked_out && are_most_failures(record, &is_dropped)).then_some(UNTESTED_LOCKOUT);
-    let patience = are_most_failures(record, &model::answer::is_connect_timeout).then_some(UNTESTED_PATIENCE);
-    [limit, lockout, patience].into_iter().flatten().map(str::to_owned)
+    // A run that sends bursts has also tried a longer wait.
+    let has_bursts = record.log.marks_of::<BurstsEvent>().next().is_some();
+    let may_be_slow = !has_bursts && are_most_failures(record, &model::answer::is_connect_timeout);
+    let patience = may_be_slow.then_some(UNTESTED_PATIENCE);
+    [lockout, patience].into_iter().flatten().map(str::to_owned)
 }
 
 /// Returns whether most failures of the recovery phase are of this kind.
@@ -153,12 +151,28 @@ fn are_most_failures(record: &Record<'_>, is_of_kind: &dyn Fn(&Extra) -> bool) -
     2 * of_kind.count() > failures.len()
 }
 
-/// A limit on the length of a list, first met during a fault, leaves the same history as reads that the fault broke.
-fn is_unreadable_list(record: &Record<'_>, part: &PartSeen) -> bool {
-    let is_of_reads = part.changes == Some(false) || part.operation.as_deref() == Some("read");
-    let last_read =
-        || record.history.events().rfind(|it| it.event_type == EventType::Ok && it.f.as_str() == "read");
-    is_of_reads && part.lately.served == 0 && last_read().is_some_and(|read| Seen::from(read).is_list())
+fn note_on_control(record: &Record<'_>) -> Option<String> {
+    let control = record.log.first::<ControlEvent>().filter(|control| control.reads > 0)?;
+    let operations = counted(control.operations, "operation");
+    Some(format!(
+        "The list is not too long: without faults, a fresh system returned it after the same {operations}."
+    ))
+}
+
+/// Begins the explanation with the time that the system needed, if that was more than the usual limit.
+pub(super) fn lead_with_slow_recovery(record: &Record<'_>, explanation: &mut Explanation) {
+    let events = record.log.marks_of::<SlowRecoveryEvent>();
+    let times = events.filter_map(|mark| Some(SlowRecoveryEvent::from_value(&mark.value)?.seconds));
+    let Some(seconds) = times.max_by(f64::total_cmp) else { return };
+    let slowness = format!("the system needed {seconds:.0} s to recover");
+    match explanation.outcome {
+        Outcome::Valid => explanation.title = format!("{}, but {slowness}", explanation.title),
+        Outcome::Unknown => {
+            explanation.sentence = format!("{} {}", sentence(&slowness), explanation.sentence)
+        }
+        _ => return,
+    }
+    explanation.notes.push("If it must recover sooner, state that with --recovery-limit.".to_owned());
 }
 
 /// Says that the run has stopped workers, which the user has not asked for.

@@ -54,7 +54,6 @@ use crate::record::measurements::LIMITS;
 use crate::record::messages::Journal;
 use crate::record::nemesis::events::{FromValue, TeardownFailureEvent, WarningEvent};
 use crate::record::nemesis::{Attempt, NemesisLog, Outcome};
-use crate::record::recovery_wait::ClientsSeen;
 use crate::record::run_results::RunResults;
 use crate::record::server_events::Observed;
 use crate::record::stored_plan::TimeoutScope;
@@ -112,9 +111,6 @@ pub struct Overview {
     pub(crate) faults: Vec<Fault>,
     #[serde(skip)]
     pub(crate) is_run: bool,
-    /// Whether the test on new connections has left something open.
-    #[serde(skip)]
-    pub(crate) doubts_connections: bool,
     /// The Byzantine servers.
     #[serde(skip)]
     pub(crate) liars: Vec<String>,
@@ -222,7 +218,6 @@ impl Overview {
             warnings,
             faults: installed.map(Fault::of).collect(),
             is_run: true,
-            doubts_connections: ClientsSeen::of(&log).is_some_and(|seen| seen.connection_doubt.is_some()),
             liars: Vec::new(),
             messages: None,
         }

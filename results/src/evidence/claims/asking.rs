@@ -5,13 +5,12 @@
 use std::time::Duration;
 
 use super::parts::Demands;
-use super::slow_connections::{SlowConnections, Step};
 use crate::evidence::ledger::Ledger;
 use crate::evidence::thresholds::asking::{
     MAX_EXTENSIONS, MAX_ROUNDS, MAX_TIME_FOR_THEM, MIN_REQUESTS, MIN_SLOW_RATE, PAST_THE_LIMIT, SLOW_BATCHES,
     STREAK_DIVISOR,
 };
-use crate::evidence::thresholds::shares::{FULL_STREAK, STREAK_OF_SUSPECT};
+use crate::evidence::thresholds::shares::{FULL_STREAK, MANY_FAILURES, STREAK_OF_SUSPECT};
 use crate::record::recovery_wait::{ClientsSeen, ConnectionDoubt, Counted};
 
 /// What a run wants to know about its parts.
@@ -56,8 +55,8 @@ impl Questions<'_> {
 pub enum PartsNeed {
     /// The load, while the [`Questions`] are open, and at most until this time.
     Requests { until: u64 },
-    /// So many requests, or those that fit before this time. From now on, each one has a connection of its own.
-    NewConnections { count: u64, until: u64 },
+    /// Bursts of new connections. Then so many requests, or those that fit into this time, each on a new connection.
+    NewConnections { count: u64, within: Duration },
     /// The calls of kept library objects that have been open since this time or longer. A later one may still return.
     OpenCalls { timed_out_by: u64 },
     /// So many requests at a lower rate, because our own load can use up the burst of a rate limit.
@@ -72,9 +71,6 @@ enum Stage {
     Assertions,
     /// A part whose requests hang may have had too few.
     Extensions(u32),
-    /// The counts are taken, and new connections may be why they are bad.
-    Connections,
-    ConnectingSlowly(SlowConnections),
     Overload,
     /// So many batches were sent at this rate.
     Slowly(usize, f64),
@@ -88,8 +84,7 @@ pub struct Asking<'a> {
     end: u64,
     stage: Stage,
     counted_at: u64,
-    /// What the parts had shown when the clients gave up their connections. It is a pass.
-    on_kept_connections: Option<ClientsSeen>,
+    has_connected_anew: bool,
 }
 
 impl<'a> Asking<'a> {
@@ -97,7 +92,7 @@ impl<'a> Asking<'a> {
     pub fn new(questions: Questions<'a>, limit: Duration, now: u64) -> Self {
         let limit = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX).saturating_add(PAST_THE_LIMIT);
         let end = now.saturating_add(limit);
-        Asking { questions, limit, end, stage: Stage::Rounds(0), counted_at: now, on_kept_connections: None }
+        Asking { questions, limit, end, stage: Stage::Rounds(0), counted_at: now, has_connected_anew: false }
     }
 
     /// Returns the next need, once the previous one is served. What the parts have shown goes into `seen`.
@@ -112,7 +107,7 @@ impl<'a> Asking<'a> {
             Stage::Rounds(_)
                 if self.lacks_new_connections() && !ledger.is_open(Demands::Answer, exempt, now) =>
             {
-                (Stage::Rounds(1), Some(self.connect_anew(ledger, now)))
+                (Stage::Rounds(1), Some(self.connect_anew(now)))
             }
             Stage::Rounds(_) => (Stage::Assertions, None),
             Stage::Assertions => {
@@ -124,34 +119,20 @@ impl<'a> Asking<'a> {
             }
             // A part can be open until the limit, and still pass.
             Stage::Extensions(_) if self.lacks_new_connections() && self.would_pass(ledger, now) => {
-                (Stage::Rounds(1), Some(self.connect_anew(ledger, now)))
+                (Stage::Rounds(1), Some(self.connect_anew(now)))
             }
             Stage::Extensions(_) => {
                 self.counted_at = now;
                 seen.take_counts(self.count(ledger, now));
                 seen.served_at_rate = None;
-                seen.connection_doubt = None;
+                if is_locked_out(ledger, exempt, now) {
+                    seen.connection_doubt = Some(ConnectionDoubt::LockedOut);
+                }
                 (
-                    Stage::Connections,
+                    Stage::Overload,
                     Some(PartsNeed::OpenCalls { timed_out_by: now.saturating_sub(self.limit / 2) }),
                 )
             }
-            Stage::Connections => (self.doubt_connections(ledger, now, seen), None),
-            Stage::ConnectingSlowly(mut test) => match test.next(ledger, exempt, now) {
-                Step::Send { count, rate } => {
-                    (Stage::ConnectingSlowly(test), Some(PartsNeed::SlowRequests { count, rate }))
-                }
-                Step::Served(rate) => {
-                    seen.take_counts(self.on_kept_connections.clone().unwrap_or_default());
-                    seen.connection_doubt = Some(ConnectionDoubt::ServedAt(rate));
-                    (Stage::Over, None)
-                }
-                Step::Weakened(rate) => {
-                    seen.served_at_rate = Some(rate);
-                    (Stage::Over, None)
-                }
-                Step::Failed => (Stage::Over, None),
-            },
             Stage::Overload => {
                 let share = ledger.share_under_overload(exempt, self.counted_at).unwrap_or(0.0);
                 let half_of_served = |rate: f64| (share * rate / 2.0).floor();
@@ -177,32 +158,16 @@ impl<'a> Asking<'a> {
     }
 
     fn lacks_new_connections(&self) -> bool {
-        self.questions.doubts_connections && self.on_kept_connections.is_none()
+        self.questions.doubts_connections && !self.has_connected_anew
     }
 
     /// This comes last, because it would erase a flaw that belongs to a kept connection.
-    fn connect_anew(&mut self, ledger: &Ledger, now: u64) -> PartsNeed {
-        self.on_kept_connections = Some(self.count(ledger, now));
+    fn connect_anew(&mut self, now: u64) -> PartsNeed {
+        self.has_connected_anew = true;
         self.end = now.saturating_add(self.limit);
-        let least = Duration::from_secs_f64(MAX_TIME_FOR_THEM).as_nanos() as u64;
-        let until = now.saturating_add(self.questions.time_for_streak().max(least));
-        PartsNeed::NewConnections { count: FULL_STREAK, until }
-    }
-
-    /// Notes what the new connections leave open, and returns the stage that follows from it.
-    fn doubt_connections(&self, ledger: &Ledger, now: u64, seen: &mut ClientsSeen) -> Stage {
-        let exempt = self.questions.exempt;
-        if self.on_kept_connections.is_none() {
-            return Stage::Overload;
-        }
-        if seen.worst_part().is_none() {
-            seen.connection_doubt = ledger.has_relapsed(exempt).then_some(ConnectionDoubt::Relapsed);
-            return Stage::Overload;
-        }
-        let Some(quick) = ledger.turned_away(exempt) else { return Stage::Overload };
-        seen.connection_doubt = Some(ConnectionDoubt::MayBeLimited);
-        let test = SlowConnections::after(&quick, now, now.saturating_add(self.limit));
-        test.map_or(Stage::Overload, Stage::ConnectingSlowly)
+        let for_streak = Duration::from_nanos(self.questions.time_for_streak());
+        let within = for_streak.max(Duration::from_secs_f64(MAX_TIME_FOR_THEM));
+        PartsNeed::NewConnections { count: FULL_STREAK, within }
     }
 
     /// Returns what the parts show by now, and how a check can count them again.
@@ -225,6 +190,14 @@ impl<'a> Asking<'a> {
     fn needs_round(&self, done: u32, ledger: &Ledger, now: u64) -> bool {
         done < MAX_ROUNDS && now < self.end && self.questions.are_open(ledger, now)
     }
+}
+
+/// The service worked until its clients gave up their connections, and no fault came since. If it now answers
+/// nothing, those many connections are why.
+fn is_locked_out(ledger: &Ledger, exempt: &[String], now: u64) -> bool {
+    ledger
+        .see_own_connections(exempt, now)
+        .is_some_and(|part| part.lately.answers() == 0 && part.lately.failed >= MANY_FAILURES)
 }
 
 impl ClientsSeen {

@@ -5,16 +5,18 @@
 //! | `waits` | **start here**: what each kind of wait shows |
 //! | `parts` | whether each operation and address works as it did before the faults |
 //! | `asking` | the requests that a run sends until that is settled |
-//! | `slow_connections` | whether a service only limits its new connections |
+//! | `bursts` | whether simultaneous new connections are served as they were before the faults |
+//! | `long_list` | whether reads fail only because the load has made their list too long |
 //! | `delivery` | whether a service has stopped delivering |
 //! | `calls` | the calls of a library that never returned |
 //! | `unseen` | the parts about which a run claims nothing, because it saw them neither work nor fail |
 
 pub(crate) mod asking;
+pub(crate) mod bursts;
 pub(crate) mod calls;
 pub(crate) mod delivery;
+pub(crate) mod long_list;
 pub(crate) mod parts;
-mod slow_connections;
 pub(crate) mod unseen;
 mod waits;
 
@@ -41,7 +43,9 @@ pub fn counted_log(history: &History, plan: &StoredPlan) -> NemesisLog {
             let RecoveryWait { seconds, awaited: Sought::Clients(seen) } = RecoveryWait::of(mark)? else {
                 return None;
             };
-            Some((at, seconds, seen.counted.clone()?, seen))
+            // The ledger no longer makes this guess of version 0.7, so such a run keeps its counts.
+            let has_guess = seen.parts.iter().flatten().any(|part| part.is_outgrown);
+            Some((at, seconds, seen.counted.clone().filter(|_| !has_guess)?, seen))
         });
     if let Some((at, seconds, counted, mut seen)) = counted {
         let mut ledger = Ledger::at(counted.until, history, &log, counted.layout);

@@ -12,6 +12,7 @@ use crate::record::recovery_wait::{ClientsSeen, Counts, PartSeen};
 use crate::text::words::{clean, counted, number};
 
 pub(crate) const CHANGES: &str = "changes";
+pub(super) const READS: &str = "reads";
 const MAX_NAME_BYTES: usize = 100;
 const MAX_ERROR_BYTES: usize = 200;
 
@@ -47,9 +48,6 @@ impl Ledger {
     pub fn is_open(&self, demands: Demands, exempt: &[String], now: u64) -> bool {
         let is_open =
             |part: &PartSeen| part.is_open(demands) || demands != Demands::NoSymptom && part.may_relapse();
-        // More requests would only fill a list further.
-        let is_open =
-            |part: &PartSeen| is_open(part) && !(part.is_outgrown && part.standing() != Standing::Shown);
         now < self.assertions_stop_at() || self.judged_parts(exempt, now).iter().any(is_open)
     }
 
@@ -405,7 +403,7 @@ pub(crate) fn extent(parts: &[PartSeen]) -> &'static str {
     };
     match (fails(true), fails(false)) {
         (true, false) => CHANGES,
-        (false, true) => "reads",
+        (false, true) => READS,
         _ => "some requests",
     }
 }

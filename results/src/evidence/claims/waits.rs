@@ -29,9 +29,11 @@ impl RecoveryWait {
                              log in with one that stays valid, or see whether this one still works";
                 (None, format!("the old session works, but a new login is rejected: {error}. {doubt}"))
             }
-            Sought::Address(FailingAddress { address, tried, failed, error }) => {
+            Sought::Address(FailingAddress { address, tried, failed, error, usual_percent }) => {
+                let usual =
+                    if *usual_percent == 0 { "none".to_owned() } else { format!("{usual_percent} %") };
                 let reason = format!(
-                    "{failed} of the last {tried} new connections to {address} failed, and none before the run: {error}"
+                    "{failed} of the last {tried} new connections to {address} failed, and {usual} before the run: {error}"
                 );
                 (Some(false), reason)
             }
@@ -79,7 +81,9 @@ impl ClientsSeen {
     /// Returns whether the run would be judged as not recovered, unless a longer wait changes what it sees.
     pub fn has_broken_part(&self, log: &NemesisLog) -> bool {
         let is_broken = self.parts.iter().flatten().any(|part| part.standing() == Standing::Broken);
-        is_broken && self.served_at_rate.is_none() || !calls::forgotten(&self.open_calls, log).is_empty()
+        let is_excused =
+            self.served_at_rate.is_some() || self.connection_doubt == Some(ConnectionDoubt::LockedOut);
+        is_broken && !is_excused || !calls::forgotten(&self.open_calls, log).is_empty()
     }
 
     /// Returns the part that says most against a recovery.
@@ -88,9 +92,10 @@ impl ClientsSeen {
     }
 
     /// Returns whether the data of the load, and no fault, may be why requests still fail.
-    pub(crate) fn is_overfilled(&self) -> bool {
+    pub(crate) fn is_overfilled(&self, log: &NemesisLog) -> bool {
         let part = self.worst_part();
-        let is_full = self.exhausted.is_some_and(|it| it != Exhausted::RateLimit);
+        let is_full = matches!(self.exhausted, Some(Exhausted::Space | Exhausted::Listing))
+            || self.doubt_of_length(log).is_some();
         part.is_some_and(|it| it.is_outgrown && it.standing() != Standing::Broken)
             || is_full && (part.is_some() || !self.are_served())
     }
@@ -145,6 +150,14 @@ impl ClientsSeen {
         // The data of a damaged server may be missing for good.
         if is_broken && self.down.damaged.is_empty() {
             let reason = part?.reason();
+            if let Some(doubt) = self.doubt_of_length(log) {
+                return Some((None, format!("{reason}; {doubt}")));
+            }
+            if self.connection_doubt == Some(ConnectionDoubt::LockedOut) {
+                let doubt =
+                    "That began when the run gave each request a new connection, so it may have met a limit";
+                return Some((None, format!("{reason}. {doubt}")));
+            }
             // The errors of a rate limit never count against a part, so they excuse none.
             if let Some(exhausted) = self.exhausted.filter(|it| *it != Exhausted::RateLimit) {
                 return Some((None, format!("{reason}; {}", exhausted.describe())));
@@ -179,7 +192,10 @@ impl ClientsSeen {
                     "{text}; quick new connections failed, so they were tested only at {rate} a second"
                 );
             }
-            Some(ConnectionDoubt::MayBeLimited) | None => {}
+            Some(ConnectionDoubt::Limited) => {
+                return text + "; the service limits new connections, so only a few were tested";
+            }
+            Some(ConnectionDoubt::MayBeLimited | ConnectionDoubt::LockedOut) | None => {}
         }
         match (self.least_percent, waited.filter(|_| self.counted.is_some())) {
             (Some(percent), Some(seconds)) => {
@@ -208,6 +224,10 @@ impl Exhausted {
             Exhausted::Space => {
                 "the errors say that the data is too large, and the load may have made it so; lower --rate or \
                  --time-limit"
+            }
+            Exhausted::Listener => {
+                "connections did not open in time, but the servers answered those that got more time; raise \
+                 --connect-timeout and --op-timeout, or lower the machine's load"
             }
             Exhausted::Listing => {
                 "changes work, so those reads are broken, or the load has made the list too long for a gateway; \

@@ -18,7 +18,6 @@ pub(super) type Side = (usize, bool);
 /// The requests of one operation and kind at one address.
 #[derive(Default)]
 pub(super) struct Cell {
-    pub(super) is_change: bool,
     pub(super) all: Counts,
     pub(super) at_first: Counts,
     /// `None` until the first fault.

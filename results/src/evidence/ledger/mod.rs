@@ -8,7 +8,6 @@
 //! | `cell` | the answers of one operation at one address |
 //! | `parts` | the sums of those cells: the whole service, each operation, each address, and its reads and changes |
 //! | `silent_shards`, `new_connections`, `own_connections` | the parts for which the others would cover in a sum |
-//! | `growth` | whether the load has filled a list until its reads time out |
 //! | `exhaustion` | whether the errors say that the load has used up a rate limit, or the space for its data |
 //! | `assertions` | whether the plain assertions have stopped failing |
 
@@ -16,7 +15,6 @@ mod assertions;
 mod cell;
 pub(crate) mod entries;
 mod exhaustion;
-mod growth;
 mod new_connections;
 mod own_connections;
 mod parts;
@@ -44,10 +42,7 @@ use assertions::Assertions;
 use cell::{Answer, Cell, Side};
 use entries::{Entries, Entry, Seen};
 use exhaustion::Exhaustion;
-use growth::Growth;
 use new_connections::NewConnections;
-use own_connections::OwnConnections;
-pub(crate) use own_connections::{Burst, TurnedAway};
 use silent_shards::SilentShards;
 
 const MAX_CELLS: usize = 1024;
@@ -62,16 +57,14 @@ pub struct Ledger {
     cells: BTreeMap<(Name, Side), Cell>,
     shards: SilentShards,
     new_connections: NewConnections,
-    own_connections: OwnConnections,
+    /// From this time on, each request has a connection of its own.
+    connects_anew_since: Option<u64>,
     /// The unmarked errors from before the first fault.
     usual: HashSet<Wording>,
     /// The errors of certain failures.
     of_failures: HashSet<Wording>,
     assertions: Assertions,
-    /// The reads of a set.
-    growth: Growth,
     exhaustion: Exhaustion,
-    served_changes: u64,
     /// The latest `cas` requests that have not matched.
     mismatches: u64,
     /// The ids of the faults that are not healed.
@@ -102,13 +95,11 @@ impl Ledger {
             cells: BTreeMap::new(),
             shards: SilentShards::default(),
             new_connections: NewConnections::default(),
-            own_connections: OwnConnections::default(),
+            connects_anew_since: None,
             usual: HashSet::new(),
             of_failures: HashSet::new(),
             assertions: Assertions::default(),
-            growth: Growth::default(),
             exhaustion: Exhaustion::default(),
-            served_changes: 0,
             mismatches: 0,
             in_force: BTreeSet::new(),
             is_counting: false,
@@ -170,6 +161,11 @@ impl Ledger {
     /// Returns when the last fault was healed, or else when the load began.
     pub fn healed_at(&self) -> u64 {
         self.healed_at
+    }
+
+    /// Returns when the last fault was healed, or without faults when the recovery phase began.
+    pub fn last_healing(&self) -> u64 {
+        if self.has_had_fault { self.healed_at } else { self.end_of_load.end }
     }
 
     /// Returns from when on every address that serves has been asked since then. The time in which the load only
@@ -310,14 +306,6 @@ impl Ledger {
         let address = client % self.layout.addresses.len().max(1);
         if class == Class::Served {
             self.note_success(event, address, is_change);
-            self.served_changes += u64::from(is_change);
-            let is_calm = self.in_force.is_empty() && from >= self.healed_at;
-            let is_list = !is_change && event.is_list();
-            self.exhaustion.note_success(is_change, is_list);
-            if is_calm && is_list {
-                self.exhaustion.note_calm_listing();
-                self.growth.note(event.time.saturating_sub(from), self.served_changes);
-            }
         }
         if is_change {
             self.shards.note(event, sighting);
@@ -328,14 +316,7 @@ impl Ledger {
                 (sighting == Sighting::Failed).then(|| shorten(&wording::text(fields), MAX_ERROR_CHARS));
             self.new_connections.note(client as u32, from, error);
         }
-        if sighting.is_failure() {
-            let is_timeout = event.time.saturating_sub(from) >= self.layout.op_timeout / 2;
-            self.own_connections.note_failure(from, is_timeout, fields);
-        }
         let answer = Answer { from, to: event.time.max(from), sighting };
-        if !self.has_had_fault && !self.is_setting_up && !model::steady::is_steady(process) {
-            self.own_connections.note_before_faults(client, answer);
-        }
         let key = (event.f.clone(), (address, is_change));
         if self.cells.len() >= MAX_CELLS && !self.cells.contains_key(&key) {
             return;
@@ -346,7 +327,6 @@ impl Ledger {
             first_sent: from,
             ..Cell::default()
         });
-        cell.is_change = is_change;
         cell.all.add(sighting);
         let was_serving =
             self.served_again_at.get(&address).is_some_and(|it| (self.healed_at..from).contains(it));

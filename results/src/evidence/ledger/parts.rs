@@ -10,7 +10,7 @@ use super::cell::{Answer, Cell, Side};
 use crate::evidence::measure::ProgressMeasure;
 use crate::evidence::sample::Sample;
 use crate::evidence::thresholds::SECOND;
-use crate::evidence::thresholds::ledger::{INTERVALS, RECENT, SLOW_LIST_PART};
+use crate::evidence::thresholds::ledger::{INTERVALS, RECENT};
 use crate::evidence::thresholds::outages::REFUSALS_OF_STANDBY;
 use crate::evidence::thresholds::shares::{MOSTLY, PROOF_OF_SHARE, STREAK_OF_SUSPECT};
 use crate::record::recovery_wait::{Counts, PartSeen};
@@ -22,6 +22,13 @@ impl Ledger {
     /// Returns the reads at the address of this client.
     pub(crate) fn reads_of(&self, client: u32) -> PartSeen {
         self.see_side((client as usize % self.layout.addresses.len().max(1), false))
+    }
+
+    /// Returns whether an address has lately answered the load's reads, or its changes if it has had no read.
+    pub fn serves_reads(&self, address: usize) -> bool {
+        let reads = self.see_side((address, false)).lately;
+        let requests = if reads.total() > 0 { reads } else { self.see_side((address, true)).lately };
+        requests.answers() > 0
     }
 
     /// Returns the reads at each address that must serve them.
@@ -108,13 +115,6 @@ impl Ledger {
         self.cells.iter().filter(move |((_, side), _)| side.0 == address).map(|(_, cell)| cell)
     }
 
-    /// Returns whether a service that never failed before the faults has done so after its address served again.
-    pub(crate) fn has_relapsed(&self, exempt: &[String]) -> bool {
-        let cells = self.cells_in_service(exempt);
-        cells.iter().all(|cell| cell.before_faults().failures() == 0)
-            && cells.iter().any(|cell| cell.relapsed_at > self.healed_at)
-    }
-
     fn see_new_connections(&self) -> Option<PartSeen> {
         let periods = self.new_connections.troubled(self.healed_at, &self.layout)?;
         let earlier = Counts { served: self.new_connections.flawless, ..Counts::default() };
@@ -176,7 +176,7 @@ impl Ledger {
     }
 
     /// Returns the answers since `start`, in order, and the time from which they count.
-    pub(super) fn latest(&self, cells: &[&Cell], start: u64) -> (Vec<Answer>, u64) {
+    fn latest(&self, cells: &[&Cell], start: u64) -> (Vec<Answer>, u64) {
         // A busy cell has forgotten its older answers, so those of the others do not count either.
         let full = cells.iter().filter(|cell| cell.recent.len() == RECENT);
         let since = full.map(|cell| cell.recent[0].from).fold(start.max(self.healed_at), u64::max);
@@ -222,7 +222,6 @@ impl Ledger {
                 .reduce(u64::saturating_add),
             streak: count(&answers[after_failures..]).answers(),
             is_slow: self.is_only_slow(lately),
-            is_outgrown: self.is_outgrown(cells, since),
             is_asked: self.is_asked(cells, all.total(), now),
             error: last_failing.and_then(|cell| cell.last_error.clone()),
             ..PartSeen::default()
@@ -244,22 +243,8 @@ impl Ledger {
         answers.iter().filter(is_slow).count() as u64
     }
 
-    pub(super) fn are_many_slow(&self, answers: &[Answer]) -> bool {
+    fn are_many_slow(&self, answers: &[Answer]) -> bool {
         5 * self.count_slow(answers) >= count(answers).answers()
-    }
-
-    /// Returns whether most failures since this time are timeouts in reading a list that the load has filled. The
-    /// server may have a shorter timeout than the client, so the failures themselves say how long it is.
-    fn is_outgrown(&self, cells: &[&Cell], since: u64) -> bool {
-        let failures = |cell: &Cell| {
-            Vec::from_iter(cell.since(since).filter(|it| it.sighting.is_failure()).map(|it| it.to - it.from))
-        };
-        let all: usize = cells.iter().map(|cell| failures(cell).len()).sum();
-        let mut slow = Vec::from_iter(cells.iter().filter(|it| !it.is_change).flat_map(|it| failures(it)));
-        slow.retain(|latency| *latency >= self.layout.op_timeout / SLOW_LIST_PART);
-        slow.sort_unstable();
-        let timeout = slow.get(slow.len() / 2).filter(|_| 2 * slow.len() > all);
-        timeout.is_some_and(|timeout| self.growth.explains_timeouts(self.served_changes, *timeout))
     }
 
     /// Returns whether further requests can be expected. A generator may have used an operation up.
@@ -281,12 +266,12 @@ impl Ledger {
     }
 }
 
-pub(super) fn count(answers: &[Answer]) -> Counts {
+fn count(answers: &[Answer]) -> Counts {
     answers.iter().map(|answer| answer.sighting).collect()
 }
 
 /// Returns how many of these requests were sent in a second.
-pub(super) fn pace_of(answers: &[Answer]) -> f64 {
+fn pace_of(answers: &[Answer]) -> f64 {
     let span = answers.first().zip(answers.last()).map_or(0, |(first, last)| last.from - first.from);
     answers.len() as f64 * SECOND as f64 / span.max(1) as f64
 }

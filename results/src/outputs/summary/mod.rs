@@ -124,8 +124,7 @@ impl FullSummary<'_> {
     fn recovery_line(&self) -> Option<String> {
         let recovery = &self.results.recovery;
         let had_faults = self.results.coverage.faults.iter().any(|it| it.installed + it.indeterminate > 0);
-        let has_news = had_faults || self.overview.doubts_connections;
-        if !has_news && recovery.recovered? || claims::doubts_recovery(&self.overview.claims) {
+        if !had_faults && recovery.recovered? || claims::doubts_recovery(&self.overview.claims) {
             return None;
         }
         let time = recovery.seconds.map(|seconds| format!("{seconds:.1} s")).unwrap_or_default();

@@ -118,7 +118,7 @@ impl Jobs<'_> {
 impl Inquiry for Jobs<'_> {
     type Need = Need;
 
-    const EXTENSIONS: &'static [Extension] = &[Extension::IdleMachineAndTimeout];
+    const EXTENSIONS: &'static [Extension] = &[Extension::SlowSystem, Extension::IdleMachineAndTimeout];
 
     fn claim(&mut self) -> Claim<Need> {
         let run = self.phase.run;

@@ -74,7 +74,7 @@ impl Rounds<'_> {
 impl Inquiry for Rounds<'_> {
     type Need = Round;
 
-    const EXTENSIONS: &'static [Extension] = &[Extension::IdleMachineAndTimeout];
+    const EXTENSIONS: &'static [Extension] = &[Extension::SlowSystem, Extension::IdleMachineAndTimeout];
 
     fn claim(&mut self) -> Claim<Round> {
         let phase = self.phase;

@@ -29,7 +29,7 @@ impl Inquiry for Elements<'_> {
     /// Dequeues, until nothing has arrived for this long.
     type Need = Duration;
 
-    const EXTENSIONS: &'static [Extension] = &[Extension::IdleMachineAndTimeout];
+    const EXTENSIONS: &'static [Extension] = &[Extension::SlowSystem, Extension::IdleMachineAndTimeout];
 
     fn claim(&mut self) -> Claim<Duration> {
         match (self.quiet_limit.take(), &self.given_up) {

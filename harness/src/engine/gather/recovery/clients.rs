@@ -50,7 +50,8 @@ impl Inquiry for Clients<'_> {
     /// Requests, for up to this long.
     type Need = Duration;
 
-    const EXTENSIONS: &'static [Extension] = &[Extension::IdleMachineAndTimeout, Extension::FewerClients];
+    const EXTENSIONS: &'static [Extension] =
+        &[Extension::IdleMachineAndTimeout, Extension::FewerClients, Extension::SlowSystem];
 
     fn claim(&mut self) -> Claim<Duration> {
         match self.limit.take() {
@@ -76,7 +77,7 @@ impl Inquiry for Clients<'_> {
 
     fn extend(&mut self, more: Duration, how: Extension) {
         self.limit = Some(more);
-        self.extension = Some(how);
+        self.extension = self.extension.filter(|earlier| *earlier == Extension::FewerClients).or(Some(how));
         if how == Extension::FewerClients {
             let run = self.phase.run;
             self.requests.keep_first(run.plan.first_clients, run.recorder.now());

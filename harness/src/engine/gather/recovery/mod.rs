@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `clients`, `until_serving` | every client has had an answer |
 //! | `parts`, `until_settled`, `rare_reads` | every operation and address works as it did before |
+//! | `bursts` | simultaneous new connections are served as before |
 //! | `nodes` | every node is ready and stays up |
 
+mod bursts;
 mod clients;
 mod nodes;
 mod parts;
@@ -15,7 +17,10 @@ mod until_settled;
 
 use std::time::Duration;
 
-use results::internal::{ClientsSeen, DamagedServer, RecoveryWait, ServersDown, Sought};
+use results::internal::thresholds::clients::TIMEOUTS_FOR_SLOW_CONNECTIONS;
+use results::internal::{
+    ClientsSeen, DamagedServer, Exhausted, RecoveryWait, ServersDown, SlowRecoveryEvent, Sought,
+};
 use results::nemesis::NemesisLog;
 use workloads::Generator;
 
@@ -30,6 +35,8 @@ pub use until_serving::UntilServing;
 
 /// Enough for the clients to record their errors.
 const WAIT_WITHOUT_SERVERS: Duration = Duration::from_secs(1);
+/// Clients that have waited for longer than any healthy answer takes were still in an outage.
+const NOTABLE_WAIT_SECONDS: f64 = 3.0;
 
 pub(in crate::engine) struct RecoveryPhase<'a> {
     pub(in crate::engine) run: HealedRun<'a>,
@@ -95,12 +102,15 @@ impl RecoveryPhase<'_> {
     ) -> Result<bool, LoadError> {
         let HealedRun { plan, runner, recorder, interrupt, .. } = self.run;
         let began = recorder.now();
+        let was_broken = recorder.ledger(|ledger| ledger.has_broken_part(began)) == Some(true);
         let mut seen = match self.await_clients(load, &mut generator, blocking, unhealed, began).await? {
             ClientsWait::Interrupted => return Ok(false),
             ClientsWait::OldOnesStuck => return Ok(true),
             ClientsWait::Seen(seen) => seen,
         };
         let are_served = seen.are_served();
+        let have_waited = seen.served_after.is_some_and(|seconds| seconds >= NOTABLE_WAIT_SECONDS);
+        let clients_took = have_waited.then(|| self.run.since_healing());
         let has_ledger = recorder.ledger(|_| ()).is_some();
         let mut faults = NemesisLog::default();
         if are_served
@@ -114,10 +124,32 @@ impl RecoveryPhase<'_> {
                 return Ok(false);
             }
         }
+        let has_recovered = are_served && !seen.has_broken_part(&faults);
+        if has_recovered {
+            self.note_slow_recovery(clients_took.or(was_broken.then(|| self.run.since_healing())));
+        }
         seen.exhausted = recorder.ledger(|it| it.exhausted()).flatten();
+        if seen.exhausted == Some(Exhausted::Listener) && (has_recovered || !self.accepts_slowly(load).await)
+        {
+            seen.exhausted = None;
+        }
         let wait = RecoveryWait { seconds: Some(self.seconds_since(began)), awaited: Sought::Clients(seen) };
         record_event(recorder, &wait.into_event(&faults));
         Ok(are_served)
+    }
+
+    fn note_slow_recovery(&self, took: Option<Duration>) {
+        let HealedRun { plan, recorder, .. } = self.run;
+        if let Some(took) = took.filter(|took| !plan.slow_limit.is_zero() && *took > plan.recovery_limit) {
+            record_event(recorder, &SlowRecoveryEvent { seconds: took.as_secs_f64() });
+        }
+    }
+
+    /// Tells starved servers from those that accept no connection any more.
+    async fn accepts_slowly(&self, load: &Load) -> bool {
+        let Some(bursts) = &load.bursts else { return false };
+        let wait = self.run.plan.op_timeout * TIMEOUTS_FOR_SLOW_CONNECTIONS;
+        self.run.unless_interrupted(bursts.are_served_within(wait)).await == Some(true)
     }
 
     fn seconds_since(&self, time: u64) -> f64 {

@@ -23,7 +23,7 @@ impl Inquiry for Nodes<'_> {
     /// To watch them for up to this long.
     type Need = Duration;
 
-    const EXTENSIONS: &'static [Extension] = &[Extension::IdleMachine];
+    const EXTENSIONS: &'static [Extension] = &[Extension::SlowSystem, Extension::IdleMachine];
 
     fn claim(&mut self) -> Claim<Duration> {
         match self.limit.take() {

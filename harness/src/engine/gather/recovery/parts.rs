@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use results::internal::{Asking, Awaited, ClientsSeen, OpenCall, PartsNeed, Questions, forgotten_calls};
+use results::internal::{
+    Asking, Awaited, ClientsSeen, ConnectionDoubt, OpenCall, PartsNeed, Questions, forgotten_calls,
+};
 use results::nemesis::NemesisLog;
 use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
@@ -32,6 +34,17 @@ struct Parts<'a> {
 }
 
 impl Parts<'_> {
+    /// Returns whether the clients may now give up their connections, to try their changes on new ones too.
+    async fn send_bursts(&mut self, load: &mut Load) -> Result<bool, LoadError> {
+        let Some(mut bursts) = load.bursts.take() else { return Ok(true) };
+        let are_served =
+            super::bursts::are_served(self.phase.run, &mut bursts, &mut self.requests, load).await?;
+        let are_limited = bursts.are_limited();
+        load.bursts = Some(bursts);
+        self.seen.connection_doubt = are_limited.then_some(ConnectionDoubt::Limited);
+        Ok(are_served && !are_limited)
+    }
+
     fn note_open_calls(&mut self, timed_out_by: u64) {
         let mut calls = self.claims.open_calls();
         self.faults = self.claims.faults_of(&calls);
@@ -45,7 +58,8 @@ impl Parts<'_> {
 impl Inquiry for Parts<'_> {
     type Need = PartsNeed;
 
-    const EXTENSIONS: &'static [Extension] = &[Extension::IdleMachineAndTimeout, Extension::FewerClients];
+    const EXTENSIONS: &'static [Extension] =
+        &[Extension::IdleMachineAndTimeout, Extension::FewerClients, Extension::SlowSystem];
 
     fn claim(&mut self) -> Claim<PartsNeed> {
         let recorder = self.phase.run.recorder;
@@ -68,7 +82,10 @@ impl Inquiry for Parts<'_> {
                     self.phase.run_for(limit, load, &mut requests, None).await
                 }
             }
-            PartsNeed::NewConnections { count, until } => {
+            PartsNeed::NewConnections { count, within } => {
+                if !self.send_bursts(load).await? || Renewal::constant(plan).is_none() {
+                    return Ok(());
+                }
                 load.renewal = Renewal::constant(plan).unwrap_or_default();
                 load.replace_clients()?;
                 load.close_clients();
@@ -77,9 +94,8 @@ impl Inquiry for Parts<'_> {
                 self.connects_anew = true;
                 recorder.count_new_connections();
                 self.requests.doubt_again();
-                let limit = Duration::from_nanos(until.saturating_sub(recorder.now()));
                 let requests = (&mut self.requests).limit(count);
-                self.phase.run_for(limit, load, &mut requests.delay(BETWEEN_CONNECTIONS), None).await
+                self.phase.run_for(within, load, &mut requests.delay(BETWEEN_CONNECTIONS), None).await
             }
             PartsNeed::OpenCalls { timed_out_by } => {
                 self.note_open_calls(timed_out_by);
@@ -98,7 +114,7 @@ impl Inquiry for Parts<'_> {
 
     fn extend(&mut self, more: Duration, how: Extension) {
         self.asking = Asking::new(self.claims.questions, more, self.phase.run.recorder.now());
-        self.has_fewer_clients = how == Extension::FewerClients;
+        self.has_fewer_clients |= how == Extension::FewerClients;
     }
 }
 
@@ -114,8 +130,9 @@ impl RecoveryPhase<'_> {
     ) -> Result<NemesisLog, LoadError> {
         let HealedRun { plan, runner, recorder, .. } = self.run;
         let doubts_reads = plan.has_own_code() && RareRead::of(plan).is_some();
-        let doubts_connections = Renewal::constant(plan).is_some();
-        // An HTTP server without roles can have several processes behind its port too.
+        // Without bursts before the faults, a limit on connections would look like a defect. A simulation has none.
+        let is_simulated = plan.backend.kind().has_virtual_time();
+        let doubts_connections = load.bursts.is_some() || is_simulated && Renewal::constant(plan).is_some();
         let may_hide_processes = plan.has_own_code() || plan.has_http_client();
         seen.has_kept_connections = may_hide_processes && !doubts_connections;
         let questions = Questions {

@@ -6,6 +6,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::Phases;
+use crate::engine::load::bursts::{BURST_TIMEOUT, Bursts};
 use crate::engine::load::{Load, LoadOptions, Servers, compared};
 use crate::engine::plan::Plan;
 use crate::engine::run::opener::{self, UntilLongerWait, WithConnectLimit};
@@ -55,6 +56,28 @@ impl Phases<'_> {
             rng,
         );
         load.use_clients(self.plan.first_clients);
+        load.keeps_answered_clients = self.plan.has_http_client() && self.scenarios.is_none();
         load
+    }
+
+    /// Gives the load the bursts of new connections that the service takes before any fault.
+    pub(super) async fn measure_bursts(&self, load: &mut Load) {
+        let Some(read) = Bursts::read_of(self.plan) else { return };
+        let mut patient = self.plan.clone();
+        patient.options.op_timeout = BURST_TIMEOUT;
+        let clients = RunClients::new(&patient, self.cluster, self.links, self.recorder.beside("nodes"));
+        let clients = proxied::through(self.proxy, self.plan.concurrency, Arc::new(clients));
+        let opener = Arc::new(WithConnectLimit(BURST_TIMEOUT, clients));
+        tokio::select! {
+            biased;
+            () = self.interrupt.raised() => {}
+            bursts = Bursts::measure(self.plan, read, self.addresses(), opener, self.recorder) => load.bursts = bursts,
+        }
+        let Some(bursts) = &load.bursts else { return };
+        load.lockout = bursts.are_limited().then(Default::default);
+        let is_of_others =
+            |node: &String| self.plan.target.roles().iter().any(|role| !role.is_own && role.has(node));
+        let own_nodes = self.plan.nodes.iter().filter(|node| !is_of_others(node));
+        self.runner.parts.connections().own_nodes = own_nodes.cloned().collect();
     }
 }

@@ -73,10 +73,11 @@ impl RunningServers<'_> {
     ) -> Result<(), LoadError> {
         let limit = u64::try_from(run.plan.recovery_limit.as_nanos()).unwrap_or(u64::MAX);
         let deadline = healed_at.saturating_add(limit);
+        let accuses_at = deadline.max(run.recorder.now() + run.slow_time_left().as_nanos() as u64);
         // The run's own connections would count as used.
         load.close_clients();
         if are_clients_served {
-            run.sample_addresses(self.system, deadline, load).await?;
+            run.sample_addresses(self.system, accuses_at, load).await?;
         }
         if let Some(reader) = self.reader.as_ref().filter(|_| are_clients_served) {
             let reads = ReaderLoad::new(reader, run.plan, run.recorder);
@@ -87,7 +88,7 @@ impl RunningServers<'_> {
             }
         }
         if let Some(keys) = &mut self.witness_keys {
-            run.read_witness_keys(keys, deadline, load).await?;
+            run.read_witness_keys(keys, accuses_at, load).await?;
         }
         run.record_last_state(self.system, &self.before, deadline, load).await
     }

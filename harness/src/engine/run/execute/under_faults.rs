@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::OptionFuture;
 use results::nemesis::HarnessCpu;
 use results::nemesis::events::Payload;
 use tokio::sync::watch;
@@ -41,7 +42,8 @@ impl Phases<'_> {
         let parts = Arc::clone(&self.runner.parts);
         let generator = HeldBack::new(generator, self.plan, &parts, end);
         let generator = Fitted::new(generator, self.shared, end);
-        let mut generator = UnderFaults::new(generator, status, end, self.plan, parts, self.patience);
+        let mut generator =
+            UnderFaults::new(generator, Arc::clone(&status), end, self.plan, parts, self.patience);
         let mut until_released = UntilReleased::new(&mut generator, &*self.plan.workload, blocking);
         let mut resharding = JoinSet::new();
         if let Some(spread) = self.spread.get().cloned() {
@@ -49,8 +51,16 @@ impl Phases<'_> {
                 .spawn_on(spread.follow(Arc::clone(self.cluster), Arc::clone(self.recorder)), fault_runtime);
         }
         load.renewal = Renewal::of(self.plan);
-        let loaded =
-            load.run(&mut until_released, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
+        let mut bursts = load.bursts.take();
+        let serving =
+            bursts.as_mut().map(|bursts| bursts.serve(&self.runner.parts, &status, self.plan.recovery_limit));
+        let latest_end = end + (MAX_EXTENSION + self.plan.time_for_slow_recoveries()).as_nanos() as u64;
+        let loaded = tokio::select! {
+            biased;
+            loaded = load.run(&mut until_released, Some(latest_end), self.interrupt) => loaded,
+            Some(()) = OptionFuture::from(serving) => Ok(()),
+        };
+        load.bursts = bursts;
         load.remove_steady_client();
         load.end_growth();
         resharding.shutdown().await;

@@ -132,6 +132,23 @@ fn load_ends_at_the_recovery_limit() {
 }
 
 #[test]
+fn a_system_that_needs_a_minute_gets_its_next_fault_and_is_reported_as_slow() {
+    let pacing = Pacing {
+        time_limit: Duration::from_secs(5),
+        recovery_limit: Duration::from_secs(70),
+        slow_after: Some(Duration::from_secs(20)),
+        requires_every_step: true,
+        ..Pacing::default()
+    };
+    let steps = || kills(&[(1000, 800), (3000, 800)]);
+    let run = simulate_with(steps(), pacing.clone(), System { election_ms: 60_000, ..INSTANT });
+    assert_eq!(run.steps.len(), 2);
+    let run = simulate_with(steps(), pacing, System { election_ms: 999_000, ..INSTANT });
+    assert_eq!(run.pacer.slow_recovery(Duration::from_secs(10)), None);
+    assert_eq!(run.pacer.slow_recovery(Duration::from_millis(61_800)), Some(Duration::from_secs(60)));
+}
+
+#[test]
 fn steps_beyond_the_time_limit_do_not_extend_the_load() {
     for (times, began) in [((1000, 600_000), vec![1000]), ((9000, 100), vec![])] {
         let run = simulate(kills(&[times]), 5, false, INSTANT);

@@ -14,6 +14,7 @@ use crate::faults::kinds::rolling::Roll;
 use crate::faults::runner::FaultRunner;
 use crate::faults::runner::outcome::StepEnd;
 use crate::faults::schedule::Step;
+use results::internal::thresholds::bursts;
 use results::internal::thresholds::workers::{PREFETCH_TIME, PREFETCHED_JOBS};
 
 /// What the parts allow the next fault.
@@ -23,6 +24,8 @@ pub(in crate::faults::runner) enum Readiness {
     Working,
     /// A part has not worked since the last fault, and has time left.
     Awaited,
+    /// A part is broken past that time, but the user has stated no limit, and it may only be slow.
+    Late,
     /// That time is over. The end of the run judges the part, unless it comes back.
     Overdue,
     /// A test has stopped workers.
@@ -40,6 +43,8 @@ pub(in crate::faults::runner) struct BetweenFaults {
     last_end: Option<u64>,
     /// The workers that are silent for longer than is usual.
     late_workers: Vec<String>,
+    /// Whether the next step may restart a process that only new connections would show to be broken.
+    may_hide_damage: bool,
     test: JoinSet<()>,
 }
 
@@ -63,20 +68,55 @@ impl BetweenFaults {
 
     /// Returns `None` unless an operation or an address of the user's code still fails, or has no baseline yet.
     fn await_claims(&self, runner: &FaultRunner) -> Option<Readiness> {
-        let settings = runner.parts.settings.as_ref().filter(|settings| settings.has_own_code)?;
+        let settings = runner
+            .parts
+            .settings
+            .as_ref()
+            .filter(|settings| settings.has_own_code || self.may_hide_damage)?;
         let now = runner.recorder.now();
         let Some(last_end) = self.last_end else {
             let requests = runner.recorder.ledger(Ledger::baseline)??;
             let waited = Duration::from_nanos(now.saturating_sub(runner.recorder.ledger(Ledger::healed_at)?));
             return settings.baseline.needs_more(requests, waited).then_some(Readiness::Awaited);
         };
-        let is_overdue = Duration::from_nanos(now.saturating_sub(last_end)) >= settings.limit;
-        let readiness = if is_overdue { Readiness::Overdue } else { Readiness::Awaited };
-        runner.has_open_claim(is_overdue, now).then_some(readiness)
+        let readiness = settings.of_failing_part(last_end, now);
+        runner.has_open_claim(readiness != Readiness::Awaited, now).then_some(readiness)
+    }
+
+    /// Takes the steps that would begin before the system is healed again.
+    pub(in crate::faults::runner) fn expect<'s>(
+        &mut self,
+        runner: &FaultRunner,
+        mut steps: impl Iterator<Item = &'s Step>,
+    ) {
+        let connections = runner.parts.connections();
+        self.may_hide_damage =
+            self.last_end.is_some() && steps.any(|step| connections.could_be_hidden_by(step));
     }
 
     /// `calm` is the time for which no fault will be in force, or `None` if one is.
     pub(in crate::faults::runner) async fn poll(
+        &mut self,
+        runner: &Arc<FaultRunner>,
+        calm: Option<Duration>,
+        stop: &watch::Receiver<bool>,
+    ) -> Readiness {
+        let readiness = self.poll_work(runner, calm, stop).await;
+        // A burst holds the load back, so it must be over before a step that keeps its time.
+        let has_time = calm.is_some_and(|calm| calm > bursts::MAX_WAIT);
+        let is_due = readiness == Readiness::Working && self.may_hide_damage && has_time;
+        let mut connections = runner.parts.connections();
+        connections.want(self.last_end.filter(|_| is_due));
+        match connections.wanted_since().zip(runner.parts.settings.as_ref()) {
+            Some((since, settings)) if connections.is_failing => {
+                settings.of_failing_part(since, runner.recorder.now())
+            }
+            Some(_) => Readiness::Awaited,
+            None => readiness,
+        }
+    }
+
+    async fn poll_work(
         &mut self,
         runner: &Arc<FaultRunner>,
         calm: Option<Duration>,
@@ -137,6 +177,12 @@ impl BetweenFaults {
     pub(in crate::faults::runner) fn note_start(&mut self, runner: &FaultRunner, step: &Step) {
         let late = std::mem::take(&mut self.late_workers);
         let Some(settings) = &runner.parts.settings else { return };
+        let were_failing = std::mem::take(&mut runner.parts.connections().is_failing);
+        if were_failing && self.may_hide_damage {
+            let warning = "new connections kept failing between two faults, and the schedule left no time to see \
+                           whether that ends; set `awaits_recovery` on the step that restarts the service";
+            runner.warn(warning.to_owned());
+        }
         if !late.is_empty() && step.fault.brings_down() {
             let needed = runner.parts.grace(settings) + settings.limit + TEST_OVERHEAD;
             runner.warn(format!(
@@ -151,6 +197,16 @@ impl BetweenFaults {
     /// Waits until a test has restarted its workers. It ends with the load.
     pub(in crate::faults::runner) async fn finish(&mut self) {
         self.test.join_next().await;
+    }
+}
+
+impl PartSettings {
+    fn of_failing_part(&self, healed_at: u64, now: u64) -> Readiness {
+        match Duration::from_nanos(now.saturating_sub(healed_at)) {
+            waited if waited < self.limit => Readiness::Awaited,
+            waited if waited < self.slow_limit => Readiness::Late,
+            _ => Readiness::Overdue,
+        }
     }
 }
 

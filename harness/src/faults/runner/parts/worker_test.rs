@@ -181,6 +181,11 @@ impl FaultRunner {
                     self.warn_of_untested(&silent, "Other roles took the new jobs");
                     return TestResult::Undecided;
                 }
+                let since_healing = Duration::from_nanos(self.recorder.now().saturating_sub(test.since.sent));
+                if since_healing < test.settings.slow_limit {
+                    sleep(POLL_INTERVAL).await;
+                    continue;
+                }
                 let more = if may_wait_longer { (test.settings.longer_wait)().await } else { None };
                 let Some(more) = more else { return TestResult::Stuck(silent, began.elapsed()) };
                 may_wait_longer = false;

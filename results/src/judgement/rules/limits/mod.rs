@@ -54,7 +54,7 @@ impl Run<'_> {
     }
 
     fn is_overfilled(&self) -> bool {
-        ClientsSeen::of(self.log).is_some_and(|seen| seen.is_overfilled())
+        ClientsSeen::of(self.log).is_some_and(|seen| seen.is_overfilled(self.log))
     }
 
     fn judge(&self, limit: &Limit) -> Vec<Judged> {
