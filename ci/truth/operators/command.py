@@ -13,6 +13,9 @@ def arguments(site: Deployment) -> list[str]:
     words += ["-t", f"{c.LOAD_SECONDS}s", "--recovery-limit", f"{c.RECOVERY_SECONDS}s"]
     if case.name.isdigit():
         words += ["--seed", case.name]
+    if case.front in (c.TWEMPROXY, c.GRPC_PROXY):
+        # They hide how full the servers are.
+        words += ["--allow", "unmeasured"]
     if case.max_outage:
         words += ["--max-outage", f"{case.max_outage:g}s"]
     for name, value in options(site).items():

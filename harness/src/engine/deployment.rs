@@ -109,11 +109,13 @@ impl Deployed {
                     args.target
                 ));
             }
-            let needs_containers = |it: &Allowance| *it != Allowance::Overfill || args.endpoint.is_empty();
+            let needs_containers = |allowance: &Allowance| {
+                !matches!(allowance, Allowance::Overfill | Allowance::Unmeasured) || args.endpoint.is_empty()
+            };
             if !flags.service.is_empty() || flags.allow.iter().any(needs_containers) || flags.dry_run {
                 return bad(
                     "--service, --allow and --dry-run apply only with --compose, --containers or --pods; \
-                     --allow overfill also applies with --endpoint",
+                     --allow overfill and unmeasured also apply with --endpoint",
                 );
             }
             if !flags.without.is_empty() {

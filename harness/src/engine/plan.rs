@@ -165,6 +165,8 @@ pub(crate) struct Plan {
     pub(crate) takes_turns: bool,
     /// Whether the run may push existing servers over their limits.
     pub(crate) may_overfill: bool,
+    /// Whether it may use servers that do not show how full they are.
+    pub(crate) may_be_unmeasured: bool,
     /// The connections that the run opens to one server.
     pub(crate) connections: connections::Demand,
     /// The number of clients that are partitioned along with their home nodes.
@@ -274,8 +276,7 @@ impl Plan {
         limits::check_timeout(&limits, args.op_timeout)?;
         let stated_clients = concurrency::stated(args.concurrency, serving_nodes)?;
         let demand = connections::Demand::of(workload.workload(), &limits);
-        let first_clients =
-            connections::fitted(args, stated_clients, demand, &counts, &mut contact.warnings)?;
+        let first_clients = connections::fitted(args, stated_clients, demand, &counts, &mut contact)?;
         if !args.rate.is_finite() || args.rate < 0.0 {
             return bad(format!("--rate {}: expected operations per second, or 0 for no limit", args.rate));
         }
@@ -418,6 +419,7 @@ impl Plan {
             fault_timing: fault_plan.timing,
             promised_round: fault_plan.promised_round,
             may_overfill: args.containers.allow.contains(&Allowance::Overfill),
+            may_be_unmeasured: args.containers.allow.contains(&Allowance::Unmeasured),
             connections: demand,
             takes_turns: capabilities.is_shared()
                 && capabilities.is_attached()

@@ -75,6 +75,7 @@ pub fn judge(record: Record<'_>, mut checked: CheckerResults) -> RunResults {
     checked.0.extend(stranded.map(entry(stranded_jobs::NAME)));
     let mut doubts = Vec::from_iter(crashes::check(&exits, log, record.reports).map(entry(crashes::NAME)));
     let room = Room::of(history, log, &plan);
+    doubts.extend(interference::check(log).map(entry(interference::NAME)));
     doubts.extend(room.check().map(entry(room::NAME)));
     if record.is_run {
         doubts.extend(untested(&record, &plan, &mut coverage));

@@ -9,7 +9,7 @@ use crate::record::nemesis::events::Payload;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OldDataEvent {
-    /// The directories and files that were copied. There are none if the first read has failed.
+    /// The directories and files that were copied. There are none if the run could not read the old data.
     pub paths: Vec<String>,
 }
 

@@ -1,4 +1,5 @@
-//! The free memory, storage or connections of servers that have other users, and what a run did to it.
+//! The free memory, storage or connections of servers that have other users, and what a run did to it. Also
+//! what the run has lost hold of there.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +28,10 @@ pub enum RoomEvent {
     Evicted { server: String, keys: u64, is_cache: bool },
     /// etcd has a NOSPACE alarm.
     Alarm { server: String },
+    /// Another process has removed the run's keys. Without its notice, the run was only out of contact for long enough.
+    KeysRemoved { has_notice: bool },
+    /// At the end, a server outside the selected containers was primary.
+    PrimaryOutside,
     /// What all clients added to etcd between the start of the run and the end of its cleanup.
     Revisions { count: u64, bytes: u64 },
 }

@@ -4,6 +4,23 @@ use async_trait::async_trait;
 
 use super::error::ClientError;
 
+/// How Redis, PostgreSQL and MySQL refuse a connection at a limit that a census can show, in lower case.
+const REFUSALS: [&str; 4] =
+    ["max number of clients", "too many clients", "connection slots are reserved", "too many connections"];
+/// The same for PgBouncer and for the limit of a MySQL account, which none shows.
+const HIDDEN_REFUSALS: [&str; 2] = ["no more connections allowed", "max_user_connections"];
+
+/// Returns whether an error says that a server has no connection left.
+pub fn is_too_many_connections(error: &str) -> bool {
+    let error = error.to_lowercase();
+    REFUSALS.iter().any(|refusal| error.contains(refusal))
+}
+
+/// Returns whether an error names a limit on connections that no count of them shows.
+pub fn is_hidden_limit(error: &str) -> bool {
+    HIDDEN_REFUSALS.iter().any(|refusal| error.contains(refusal))
+}
+
 /// The connections of all users of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Connections {

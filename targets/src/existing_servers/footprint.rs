@@ -3,11 +3,13 @@
 //!
 //! Every key contains the run's unique prefix, so it is never a user's key. Data keys have no time to
 //! live, because an expired key would look like a lost write. Instead, a [`Record`] lists each key before
-//! its first write: always in a local journal, and on the servers whenever they accept it.
+//! its first write: always in a local journal, and on the servers whenever they accept it. The module
+//! `heartbeat` tells which records belong to aborted runs.
 
 pub(crate) mod connections;
 mod expiring;
 pub(crate) mod gauge;
+pub(crate) mod heartbeat;
 mod keyspace;
 mod named;
 pub(crate) mod preflight;
@@ -112,6 +114,8 @@ struct State {
     has_declared_keys: bool,
     /// Whether the commands that were tried may have written keys.
     has_probed: bool,
+    /// When the servers last showed that no other process had removed the keys.
+    last_look: Option<SystemTime>,
 }
 
 impl State {
@@ -167,6 +171,12 @@ impl Footprint {
     pub fn named_data(&self) -> Option<String> {
         let name = self.record().run_name();
         self.servers.system().is_none().then(|| format!("the data with `{name}` in its name"))
+    }
+
+    /// Returns whether the servers are Redis or etcd, or `None` for any other product.
+    #[doc(hidden)]
+    pub fn kind(&self) -> Option<Kind> {
+        self.servers.kind()
     }
 
     /// Returns the servers, if they are those of Redis or etcd.
@@ -304,6 +314,7 @@ impl Footprint {
         if self.state().is_leaving {
             return Ok(());
         }
+        self.state().record.count_renewal();
         let mut record = self.record();
         record.expires = record.expires.max(expiry_after(Duration::ZERO));
         let result = keyspace.store(&record).await;
@@ -398,7 +409,11 @@ impl Footprint {
     /// # Errors
     /// Fails with a server's own error if keys may remain. The record then stays too.
     pub async fn remove(&self, record: &Record) -> Result<u64, String> {
-        let (mut keyspace, mut deleted) = (self.keyspace().await, 0);
+        self.remove_through(self.keyspace().await.as_mut(), record).await
+    }
+
+    async fn remove_through(&self, keyspace: &mut dyn Keyspace, record: &Record) -> Result<u64, String> {
+        let mut deleted = 0;
         // A late write or a failover can bring keys back, so only a later pass that finds none is proof.
         let _ = keyspace.delete(record, &mut deleted).await;
         self.servers.rediscover().await;
@@ -421,6 +436,8 @@ impl Footprint {
             }
             retries.after(format!("their list is still in `{}`; {error}", record.index())).await?;
         }
+        // It expires by itself if this fails.
+        let _ = keyspace.delete_expiring(&heartbeat::heartbeat_key(record)).await;
         Ok(deleted)
     }
 }

@@ -161,6 +161,8 @@ pub enum MemberTask {
     Invocation,
     /// Returns a `Deployment` with its container alone. The command in it can have secrets.
     Describe,
+    /// Returns the bytes of memory that its container may use, or null.
+    MemoryLimit,
     /// Waits until the platform calls it ready, and otherwise answers [`Answer::Nothing`] with the problem. The
     /// platform's own delays extend a limit above zero.
     AwaitReady { within_ms: u64 },

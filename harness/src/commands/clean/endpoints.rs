@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use machines::backend::docker::owner::{ControllerState, Owner};
+use machines::backend::docker::owner::ControllerState;
 use machines::exit::Exit;
 use machines::output::{self, print_error};
 use results::text::visible;
@@ -45,16 +45,25 @@ pub(super) async fn clean(args: &CleanArgs) -> Exit {
     if records.is_empty() {
         output::out("nothing to remove");
     }
+    let is_forced = args.all || args.run.is_some();
+    let is_elsewhere = |record: &Record| journal::controller(record) == ControllerState::Elsewhere;
+    let aborted = if is_forced { Vec::new() } else { footprint.aborted_runs(is_elsewhere).await };
     let mut exit = Exit::Valid;
     for record in &records {
         let id = record.id();
-        let (keys, outcome) = match reason_to_keep(record).filter(|_| !args.all && args.run.is_none()) {
+        let (keys, outcome) = match reason_to_keep(record, &aborted).filter(|_| !is_forced) {
             Some(reason) => {
                 output::out(format_args!("run {id}: skipped, {reason}; add `--run {id}` to remove it"));
                 continue;
             }
             None if args.dry_run => (footprint.count(record).await, "would be removed"),
-            None => (footprint.remove(record).await, "removed"),
+            None => {
+                if record.has_heartbeat() && journal::controller(record) != ControllerState::Gone {
+                    // A full server refuses the notice, and needs the removal most.
+                    let _ = footprint.announce_removal(record).await;
+                }
+                (footprint.remove(record).await, "removed")
+            }
         };
         match keys {
             Ok(1) => output::out(format_args!("run {id}: 1 key: {outcome}")),
@@ -92,12 +101,15 @@ async fn records(footprint: &Footprint, id: Option<&str>) -> Result<Vec<Record>,
     Ok(records)
 }
 
-fn reason_to_keep(record: &Record) -> Option<String> {
-    let owner = Owner::of(&record.owner.clone().into_iter().collect()).unwrap_or_default();
+fn reason_to_keep(record: &Record, aborted: &[Record]) -> Option<String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    match owner.controller_state(true) {
+    match journal::controller(record) {
         ControllerState::Gone => None,
-        ControllerState::Lives => Some(format!("process {} is running it", owner.pid)),
+        ControllerState::Lives => Some(format!("process {} is running it", journal::owner(record).pid)),
+        ControllerState::Elsewhere if aborted.iter().any(|other| other.id() == record.id()) => None,
+        ControllerState::Elsewhere if record.has_heartbeat() => {
+            Some("another container, machine or user has renewed its heartbeat within a minute".to_owned())
+        }
         ControllerState::Elsewhere => record.expires.checked_sub(now).map(|seconds| {
             format!("another container, machine or user may be running it for {seconds} s more")
         }),

@@ -7,6 +7,7 @@ use results::internal::thresholds::steady::FURTHER_CONNECTIONS;
 use results::text::visible;
 use targets::endpoints::Footprint;
 use targets::internal::{Connections, NoCount};
+use targets::target::Contact;
 use workloads::{Capability, Workload};
 
 use crate::engine::flags::RunArgs;
@@ -19,6 +20,8 @@ pub(crate) const RENEWING_CLIENTS: u32 = 2;
 const HARNESS_CONNECTIONS: u32 = 5;
 /// A single client races with no other, so a run does not choose that by itself.
 const MIN_CLIENTS: u32 = 2;
+/// The most clients by default where a limit is unknown: two that keep their connections, and two that renew them.
+const FEW_CLIENTS: u32 = MIN_CLIENTS + RENEWING_CLIENTS;
 
 /// The most connections that a run has to one server at a time.
 #[derive(Clone, Copy, Debug)]
@@ -47,25 +50,42 @@ pub(crate) async fn count(footprint: &Footprint) -> Counts {
     join_all(gauges.map(|mut gauge| async move { (gauge.address().to_owned(), gauge.read().await) })).await
 }
 
-/// Returns the number of clients for servers with these `counts`. Only the default number is lowered, with a warning.
+/// Returns a server whose limit on connections is unknown.
+pub(crate) fn hidden(counts: &Counts) -> Option<&str> {
+    // Proxies such as twemproxy close the connection that asks.
+    let has_count = counts.iter().any(|(_, count)| count.is_ok());
+    let found = counts.iter().find(|(_, count)| match count {
+        Err(NoCount::Withheld | NoCount::Full) => true,
+        Err(NoCount::Down) => !has_count,
+        Err(NoCount::Unsupported) | Ok(_) => false,
+    });
+    found.map(|(server, _)| server.as_str())
+}
+
+/// Returns the number of clients for servers with these `counts`. Only the default number is lowered.
 ///
 /// # Errors
 /// Fails if a given number does not fit, or hardly any client does.
 pub(super) fn fitted(
     args: &RunArgs,
-    planned: u32,
+    mut planned: u32,
     demand: Demand,
     counts: &Counts,
-    warnings: &mut Vec<String>,
+    contact: &mut Contact,
 ) -> Result<u32, PlanError> {
-    let may_overfill = args.containers.allow.contains(&Allowance::Overfill);
-    let Some(shortage) = demand.shortage(planned, counts).filter(|_| !may_overfill) else {
+    if args.containers.allow.contains(&Allowance::Overfill) {
         return Ok(planned);
-    };
+    }
+    // A front can have a limit of its own, which no server shows.
+    let fronts = contact.fronts.len() as u32;
+    if !args.has_concurrency() && (fronts > 0 || hidden(counts).is_some()) {
+        planned = planned.min(FEW_CLIENTS.max(2 * fronts));
+    }
+    let Some(shortage) = demand.shortage(planned, counts) else { return Ok(planned) };
     if args.has_concurrency() || shortage.clients < MIN_CLIENTS {
         return Err(PlanError::Bad(shortage.to_string()));
     }
-    warnings.push(format!(
+    contact.warnings.push(format!(
         "the run uses {} clients instead of {planned}, to leave most free connections to other applications: {}",
         shortage.clients,
         shortage.state()

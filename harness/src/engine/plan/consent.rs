@@ -16,6 +16,7 @@ use crate::engine::flags::RunArgs;
 use crate::faults::{Fault, Step};
 
 const WARNING: &str = "Faults can destroy other applications' data in these containers.";
+const DATA_STAYS: &str = "The data that the test writes stays in these containers.\n";
 const NO_TERMINAL: &str = "no terminal can confirm this run; test a private copy with --compose, or confirm in a \
     terminal. Or add --yes, but the run then writes to these containers and injects its faults without asking";
 const MAX_ANSWER_BYTES: u64 = 100;
@@ -86,6 +87,9 @@ impl Plan {
         text.push_str(if faults.is_empty() { "Faults: none\n" } else { "Faults:\n" });
         for line in &faults {
             let _ = writeln!(text, "  {line}");
+        }
+        if options.source.is_shared() && self.target.existing_servers().footprint(&self.options).is_none() {
+            text.push_str(DATA_STAYS);
         }
         if options.source.is_shared() && !faults.is_empty() {
             text.push_str(WARNING);

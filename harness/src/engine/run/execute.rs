@@ -333,8 +333,9 @@ impl Phases<'_> {
             () = self.interrupt.raised() => return Ok(()),
         }
         if let Some(shared) = self.shared {
-            let warnings = shared.enter(fault_runtime).await?;
+            let warnings = shared.enter(self.cluster, fault_runtime).await?;
             warnings.iter().for_each(|warning| self.progress.warn(self.recorder, warning));
+            shared.remove_aborted_runs(fault_runtime, self.progress, self.interrupt).await;
         }
         self.servers.refresh().await;
         let clients = self.clients();

@@ -1,4 +1,5 @@
-//! The duties of a run on existing servers: their headroom, the record of its keys, and their removal.
+//! The duties of a run on existing servers: their headroom, the record of its keys, their removal, and that of
+//! the keys of aborted runs.
 
 mod budget;
 mod fitted;
@@ -9,11 +10,14 @@ mod reattach;
 
 use std::sync::Arc;
 
+use machines::backend::docker::owner::ControllerState;
 use machines::interrupt::{DelayedExit, Interrupt};
+use machines::nodes::Cluster;
 use machines::output;
+use results::internal::RoomEvent;
 use results::text::visible;
 use targets::endpoints::Footprint;
-use targets::internal::Requests;
+use targets::internal::{Removal, Requests};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -21,7 +25,9 @@ use tokio::task::JoinSet;
 use super::failure::ExecuteError;
 use crate::engine::flags::shell::shell_words;
 use crate::engine::plan::Plan;
+use crate::engine::progress::Progress;
 use crate::faults::Fault;
+use crate::faults::runner::record_event;
 use crate::recorder::Recorder;
 pub(super) use fitted::Fitted;
 use headroom::Headroom;
@@ -55,7 +61,12 @@ impl<'a> SharedServers<'a> {
 
     /// Refuses servers that lack room or forbid the run's keys. Otherwise returns the warnings about them and starts
     /// the background work. The connections belong to `runtime`, so that they outlive the load.
-    pub(super) async fn enter(&self, runtime: &Handle) -> Result<Vec<String>, ExecuteError> {
+    pub(super) async fn enter(
+        &self,
+        cluster: &Cluster,
+        runtime: &Handle,
+    ) -> Result<Vec<String>, ExecuteError> {
+        self.headroom.confine(cluster.memory_limits().await);
         let requests = match (&self.plan.client, &self.plan.custom) {
             (Some(_), _) => Requests::Unknown,
             (None, Some(_)) => Requests::Like(self.plan.similar_workload()),
@@ -75,11 +86,54 @@ impl<'a> SharedServers<'a> {
         warnings.extend(self.harmful_drills());
         let footprint = Arc::clone(&self.footprint);
         let headroom = Arc::clone(&self.headroom);
+        let recorder = Arc::clone(&self.recorder);
         let work = async move {
-            tokio::join!(footprint.renew(), headroom.watch());
+            let heartbeat = async { record_removal(&recorder, footprint.keep_alive().await) };
+            tokio::join!(footprint.renew(), heartbeat, headroom.watch());
         };
         self.tasks.lock().await.spawn_on(work, runtime);
         Ok(warnings)
+    }
+
+    /// Removes the keys of the earlier runs whose heartbeat has expired.
+    pub(super) async fn remove_aborted_runs(
+        &self,
+        runtime: &Handle,
+        progress: &Progress,
+        interrupt: &Interrupt,
+    ) {
+        // A user who may not store a record may not read the others either.
+        if !self.footprint.is_on_servers() {
+            return;
+        }
+        let footprint = Arc::clone(&self.footprint);
+        let removals = async move {
+            let mut outcomes = Vec::new();
+            let aborted =
+                footprint.aborted_runs(|record| journal::controller(record) != ControllerState::Lives);
+            for record in aborted.await {
+                outcomes.push((record.id().to_owned(), footprint.remove_aborted(&record).await));
+            }
+            outcomes
+        };
+        let mut task = JoinSet::new();
+        task.spawn_on(removals, runtime);
+        let outcomes = tokio::select! {
+            biased;
+            () = interrupt.raised() => return,
+            joined = task.join_next() => joined.and_then(Result::ok).unwrap_or_default(),
+        };
+        for (run, outcome) in outcomes {
+            match outcome {
+                Ok(keys) => progress.println(&format!("the aborted run {run} had left keys; removed {keys}")),
+                Err(error) => {
+                    let command = clean_command(self.plan, &run);
+                    let warning =
+                        format!("the aborted run {run} has left keys ({error}); remove them with: {command}");
+                    progress.warn(&self.recorder, &warning);
+                }
+            }
+        }
     }
 
     pub(super) fn footprint(&self) -> &Footprint {
@@ -126,6 +180,16 @@ impl<'a> SharedServers<'a> {
     pub(super) fn leave(&self, runtime: &Runtime) -> Result<(), String> {
         let SharedServers { footprint, recorder, .. } = self;
         let left = runtime.block_on(async {
+            if !self.exit.requested.is_raised()
+                && let Some(removal) = footprint.removal().await
+            {
+                record_removal(recorder, removal);
+            }
+            if let Some(system) = footprint.system()
+                && system.has_primary_outside().await
+            {
+                record_event(recorder, &RoomEvent::PrimaryOutside);
+            }
             let left = self.plan.target.existing_servers().leave(&self.plan.options).await;
             let mut tasks = self.tasks.lock().await;
             let has_entered = !tasks.is_empty();
@@ -152,6 +216,10 @@ impl<'a> SharedServers<'a> {
             message
         })
     }
+}
+
+fn record_removal(recorder: &Recorder, removal: Removal) {
+    record_event(recorder, &RoomEvent::KeysRemoved { has_notice: removal == Removal::Announced });
 }
 
 fn run_dir(recorder: &Recorder) -> String {

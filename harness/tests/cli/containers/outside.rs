@@ -169,3 +169,21 @@ fn a_network_mode_gets_a_stand_in_and_only_an_allowed_network_must_exist() {
     assert_has(&refusal, "no network `absent`; remove --allow external-networks");
     run("bridge", "--allow external-networks").without_violation();
 }
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn the_address_at_which_a_project_calls_its_host_leads_nowhere_in_the_copy() {
+    let Some(engine) = Engine::start() else { return };
+    let _own_server = engine.start_program("redis-server", "--port 7001 --protected-mode no --save ''");
+    for kind in ["internal: false", "internal: true"] {
+        let network =
+            format!("{{ default: {{ {kind}, ipam: {{ config: [{{ subnet: 10.54.0.0/24 }}] }} }} }}");
+        engine
+            .dir
+            .file("mine.yaml", &format!("services: {{ db: {{ image: 'redis:7' }} }}\nnetworks: {network}"));
+        let run = engine.run_until(&format!("{RUN} -t 1h -f none"), "runs", is_ok);
+        let ping = format!("exec {} redis-cli -h 10.54.0.1 -p 7001 ping", copy_of(&engine, "db"));
+        assert_eq!(engine.try_docker(&ping), None, "{kind}");
+        interrupt(run);
+    }
+}

@@ -24,6 +24,29 @@ fn assert_refused(dir: &TestDir, path: &Path, args: &str, words: &str) {
 }
 
 #[test]
+fn live_a_copy_that_would_lose_the_settings_among_its_data_is_refused() {
+    let Some(compose) = compose_dir() else { return };
+    let dir = TestDir::new();
+    std::fs::create_dir(dir.path().join("pgdata")).unwrap();
+    dir.file("pgdata/PG_VERSION", "15");
+    dir.file("pgdata/postgresql.conf", "#fsync = on\nmax_connections = 100\nsynchronous_commit on # safe\n");
+    dir.file("pgdata/postgresql.auto.conf", "synchronous_commit = 'off'\n");
+    let write = |command: &str| {
+        let service = "image: 'postgres:15', volumes: ['./pgdata:/var/lib/postgresql/data']";
+        dir.file(
+            "compose.yaml",
+            &format!("services: {{ db: {{ {service}, command: 'postgres {command}' }} }}"),
+        );
+    };
+    let args = "run postgres --compose compose.yaml";
+    write("");
+    assert_refused(&dir, &compose, args, "add `-c synchronous_commit=off` to its `command`");
+    assert_refused(&dir, &compose, &format!("{args} --without db:/var/lib/postgresql/data"), NO_ENGINE);
+    write("-c synchronous_commit=off");
+    assert_refused(&dir, &compose, args, NO_ENGINE);
+}
+
+#[test]
 fn live_each_hazard_is_refused_with_a_safe_remedy_that_works_and_then_the_risk_of_allowing_it() {
     let Some(compose) = compose_dir() else { return };
     let dir = TestDir::new();

@@ -83,6 +83,20 @@ fn an_isolated_primary_loses_writes_and_the_report_has_every_log() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
+fn the_memory_limit_of_a_container_counts_as_that_of_its_redis() {
+    let Some(engine) = Engine::start() else { return };
+    engine.up("tight", "services: { cache: { image: 'redis:7', mem_limit: 32m } }");
+    let args = "run redis --containers project=tight -w set -t 1s --yes";
+    engine.execute(args).with_code(0);
+    let memory = engine.docker("exec tight-cache-1 redis-cli info memory");
+    let resident = memory.lines().find_map(|line| line.strip_prefix("used_memory_rss:")).unwrap();
+    let limit = resident.trim().parse::<u64>().unwrap() + 500_000;
+    engine.docker(&format!("update --memory {limit} --memory-swap -1 tight-cache-1"));
+    assert_refused(&engine, args, "raise the container's memory limit");
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
 fn previews_and_refusals_change_nothing() {
     let Some(engine) = with_pair() else { return };
     let before = engine.resources();
@@ -183,6 +197,18 @@ fn containers_that_share_the_host_or_are_unwell_are_refused() {
     for (name, _, words) in containers {
         assert_refused(&engine, &format!("run redis --containers {name} -f pause --yes"), words);
     }
+}
+
+#[test]
+#[ignore = "slow: run by ci/nightly"]
+fn a_failover_to_a_server_outside_the_selection_is_no_failure_to_recover() {
+    let Some(engine) = with_pair() else { return };
+    let replication = || engine.docker(&format!("exec {PRIMARY} redis-cli info replication"));
+    wait_until(LIMIT, || replication().contains("state=online").then_some(())).unwrap();
+    let args = format!("redis --containers {PRIMARY} -w set --rate 50 -t 5s --recovery-limit 2s --yes");
+    let run = engine.run_until(&args, "runs", is_ok);
+    engine.docker(&format!("exec {PRIMARY} redis-cli failover"));
+    assert_has(&run.end_within(2 * LIMIT).with_code(2).stdout, "select every replica");
 }
 
 #[test]

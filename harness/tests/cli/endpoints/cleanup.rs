@@ -1,5 +1,6 @@
 //! Removing the keys of a run.
 
+mod aborted;
 mod endings;
 
 use std::os::unix::process::CommandExt;
@@ -244,7 +245,8 @@ fn live_leftover_keys_are_reported_with_their_cause_and_a_working_command() {
         assert!(clean(args).with_code(254).stderr.contains("WRONGPASS"));
         dir.file("password", "new");
         // The first writes may all have gone to one key.
-        let left = keys(&redis).split(' ').filter(|key| !key.ends_with("stormglass-runs")).count();
+        let left =
+            keys(&redis).split(' ').filter(|key| !key.ends_with("-runs") && !key.ends_with(".alive")).count();
         let removed = format!(": {left} {}: removed", if left == 1 { "key" } else { "keys" });
         let stdout = clean(args).with_code(0).stdout;
         assert!(stdout.contains(&removed), "{removed} is not in {stdout}");

@@ -55,7 +55,7 @@ fn live_one_cluster_node_leads_to_all_also_during_resharding() {
     let balancer = Forwarder::start(all().collect(), Duration::ZERO);
     uses(&format!("redis --endpoint {}", balancer.address()), all());
     nodes.iter().for_each(|node| drop(node.request(LIMITED_USER)));
-    uses(&format!("{one} --opt user=app --opt password=pw"), all());
+    uses(&format!("{one} --opt user=app --opt password=pw --allow unmeasured"), all());
     refused(&format!("{one} --opt discover=false"), "omit --opt discover=false");
     refused(&format!("{one} --opt db=1"), "SELECT is not allowed in cluster mode");
     let new = Redis::start(&["--cluster-enabled", "yes"]).unwrap();
@@ -150,9 +150,12 @@ fn live_replication_is_discovered_from_any_server() {
     let all: Vec<_> = servers.iter().map(Redis::address).collect();
     uses(&format!("redis --endpoint {}", all[1]), all.clone());
     servers.iter().for_each(|server| drop(server.request("acl setuser app on >pw ~* +@all -info")));
-    uses(&format!("redis --endpoint redis://app:pw@{}", all[1]), all.clone());
+    uses(&format!("redis --endpoint redis://app:pw@{} --allow unmeasured", all[1]), all.clone());
     servers.iter().for_each(|server| drop(server.request(LIMITED_USER)));
-    uses(&format!("redis --endpoint redis://app:pw@{},{}", all[1], all[0]), all[..2].to_vec());
+    uses(
+        &format!("redis --endpoint redis://app:pw@{},{} --allow unmeasured", all[1], all[0]),
+        all[..2].to_vec(),
+    );
     uses(&format!("redis --endpoint {} --opt discover=false", all[0]), all[..1].to_vec());
     refused(&format!("redis --endpoint {} --opt discover=false", all[1]), "is a read-only replica");
 
@@ -185,7 +188,7 @@ fn live_unrelated_servers_are_refused_but_two_names_of_one_are_not() {
         let Some((one, other)) = Redis::start(&args).zip(Redis::start(&args)) else { return };
         refused(&format!("redis --endpoint {} --endpoint {}", one.address(), other.address()), evidence);
         let names = [one.address(), format!("unix:{}", one.socket())];
-        uses(&format!("redis --endpoint {}", names.join(",")), names[..nodes].to_vec());
+        uses(&format!("redis --endpoint {} --allow unmeasured", names.join(",")), names[..nodes].to_vec());
         assert_eq!(one.request("keys *") + &other.request("keys *"), "");
     }
 }

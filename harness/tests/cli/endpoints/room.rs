@@ -83,6 +83,35 @@ fn live_members_of_etcd_that_the_run_does_not_measure_are_named() {
 }
 
 #[test]
+fn live_a_redis_that_hides_its_memory_is_refused_before_any_write_and_needs_consent() {
+    let Some(redis) = Redis::start(&[]) else { return };
+    redis.request("acl setuser sg on >secret ~* +@all -@dangerous");
+    let dir = TestDir::new();
+    let args = "--opt user=sg --opt password=secret -w set -t 300ms --min-operations 50";
+    let refusal = run(&dir, &redis, args).with_code(254).stderr;
+    assert_says(&refusal, "`+info`");
+    assert_says(&refusal, "--allow unmeasured");
+    assert_eq!(command_stats(&redis, &["calls"], |name| ["sadd", "set", "hset"].contains(&name)), 0);
+    run(&dir, &redis, &format!("{args} --allow unmeasured")).with_code(0);
+}
+
+#[test]
+fn live_consent_to_a_hidden_figure_leaves_the_other_guards_in_force() {
+    let Some(servers) = Redis::replicated(SYSTEM, 2, &[]) else { return };
+    let dir = TestDir::new();
+    servers.iter().for_each(|server| drop(server.request("acl setuser sg on >secret ~* +@all")));
+    servers[1].request("acl setuser sg -info");
+    let args = "--opt user=sg --opt password=secret -w set -t 300ms --min-operations 50 --allow unmeasured";
+    let results = run(&dir, &servers[0], &format!("{args} --json")).with_code(0).json();
+    assert_eq!(results["plan"]["concurrency"], 4);
+    servers[2].request("config set maxclients 12");
+    assert_says(&run(&dir, &servers[0], args).with_code(254).stderr, "connections in use");
+    servers[2].request("config set maxclients 100");
+    servers[0].request("config set maxmemory 100kb");
+    assert_says(&run(&dir, &servers[0], args).with_code(254).stderr, "raise maxmemory");
+}
+
+#[test]
 fn live_an_acl_that_forbids_all_writes_is_refused_without_warnings() {
     let Some(redis) = Redis::start(&[]) else { return };
     for rules in ["~app:* +@all", "~* +@all -@write"] {
@@ -143,9 +172,19 @@ fn live_the_default_clients_fit_the_connections_of_the_tightest_replica() {
 
 #[test]
 fn live_a_run_gives_its_connections_back_when_the_server_fills() {
+    assert_gives_connections_back("+info", "");
+}
+
+#[test]
+fn live_a_run_that_cannot_count_connections_gives_them_back_at_a_refusal() {
+    assert_gives_connections_back("-info", "--allow unmeasured");
+}
+
+fn assert_gives_connections_back(rule: &str, flags: &str) {
     let Some(redis) = Redis::start(&["--maxclients", "40"]) else { return };
+    redis.request(&format!("acl setuser default {rule}"));
     let dir = TestDir::new();
-    let mut running = start(&dir, &format!("redis --endpoint {} -w set --rate 200", redis.address()));
+    let mut running = start(&dir, &format!("redis --endpoint {} -w set --rate 200 {flags}", redis.address()));
     await_writes(&dir, &mut running);
     // The application takes every connection that becomes free.
     let mut pool = Vec::new();

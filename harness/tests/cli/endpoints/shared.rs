@@ -149,8 +149,10 @@ fn live_renamed_and_forbidden_commands_are_announced() {
             renamed.split_whitespace().flat_map(|name| ["--rename-command", name, ""]).collect();
         let Some(redis) = Redis::start(&args) else { return };
         assert_eq!(redis.request(&format!("acl setuser sg on >secret ~* {rules}")), "OK");
-        let found =
-            warnings(&format!("redis --endpoint redis://sg:secret@{} -w {workload}", redis.address()));
+        let found = warnings(&format!(
+            "redis --endpoint redis://sg:secret@{} -w {workload} --allow unmeasured",
+            redis.address()
+        ));
         assert!(
             found.contains(expected) && found.is_empty() == expected.is_empty(),
             "{renamed} {rules}: {found}"

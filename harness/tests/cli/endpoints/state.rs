@@ -49,7 +49,7 @@ fn live_a_failover_after_which_the_former_primary_follows_keeps_the_redundancy()
 fn live_what_a_user_may_not_read_is_unknown() {
     let Some(nodes) = Redis::replicated(SYSTEM, 1, &[]) else { return };
     nodes.iter().for_each(|node| drop(node.request("acl setuser app on >pw ~* +@all -info")));
-    let args = format!("redis --endpoint redis://app:pw@{} -w set", nodes[0].address());
+    let args = format!("redis --endpoint redis://app:pw@{} -w set --allow unmeasured", nodes[0].address());
     let stdout = served(&TestDir::new(), &args, &[]).stdout;
     assert_says(&stdout, "state unknown: role");
     assert!(!stdout.contains("as before"), "{stdout}");

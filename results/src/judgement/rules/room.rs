@@ -65,6 +65,8 @@ pub(crate) struct Room {
     prevents_recovery: bool,
     /// Whether the run left before it had seen all parts of the system again.
     has_left: bool,
+    /// Whether it has lost its keys or its way to the primary, which makes requests fail on a sound system.
+    has_lost_hold: bool,
 }
 
 impl Room {
@@ -83,6 +85,10 @@ impl Room {
                 }
                 RoomEvent::Evicted { server, keys, is_cache: false } => {
                     room.note(Damage::Evicted { server, keys });
+                    continue;
+                }
+                RoomEvent::KeysRemoved { .. } | RoomEvent::PrimaryOutside => {
+                    room.has_lost_hold = true;
                     continue;
                 }
                 // The alarm can be that of a member whose room is not known.
@@ -136,7 +142,8 @@ impl Room {
             let reason = "the run left a full server before it had tested the recovery".to_owned();
             return Recovery { recovered: None, reason, ..recovery };
         }
-        if self.prevents_recovery { Recovery { recovered: None, ..recovery } } else { recovery }
+        let is_excused = self.prevents_recovery || self.has_lost_hold && recovery.recovered == Some(false);
+        if is_excused { Recovery { recovered: None, ..recovery } } else { recovery }
     }
 
     pub(crate) fn check(&self) -> Option<CheckResult> {

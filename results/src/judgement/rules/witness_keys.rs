@@ -3,7 +3,7 @@
 use checkers::evidence::Finding;
 use checkers::{CheckResult, Evidence, History};
 
-use super::after_wait;
+use super::{after_wait, interference};
 use crate::evidence::slots::{self, Move};
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::EvictionEvent;
@@ -24,7 +24,7 @@ pub(crate) fn may_be_evicted(log: &NemesisLog) -> bool {
 
 /// Returns `None` unless something speaks against them.
 pub(crate) fn check(history: &History, log: &NemesisLog) -> Option<CheckResult> {
-    let keys = WitnessKeysEvent::of(log)?;
+    let keys = WitnessKeysEvent::of(log).filter(|_| interference::removal(log).is_none())?;
     let all = counted(keys.count() as u64, "witness key");
     if keys.missing.is_empty() || may_be_evicted(log) {
         let error = clean(keys.error.as_deref().filter(|_| !keys.unread.is_empty())?, MAX_TEXT_BYTES);

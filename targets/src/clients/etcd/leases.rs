@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::api::{GRANT, KEEP_ALIVE, Lease, LeaseGrant, LeaseId, REVOKE};
+use super::EtcdClient;
+use super::api::{GRANT, KEEP_ALIVE, Lease, LeaseGrant, LeaseId, PUT, Put, RANGE, REVOKE, Range};
 use super::errors::{self, LEASE_NOT_FOUND, unexpected};
 use super::session::Session;
 use crate::clients::error::ClientError;
@@ -18,7 +19,40 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub(super) struct Leases(Mutex<HashMap<i64, Instant>>);
 
+impl EtcdClient {
+    /// Renews the lease of a key, or writes the key with a lease of its own. It does not add the client's prefix.
+    pub(crate) async fn lease_key(
+        &self,
+        address: &str,
+        key: &str,
+        life: Duration,
+    ) -> Result<(), ClientError> {
+        let mut session = self.dial(address).await?;
+        if let Some(id) = session.lease_of(key).await?
+            && session.call(KEEP_ALIVE, &LeaseId { id }).await?.ttl > 0
+        {
+            return Ok(());
+        }
+        let lease = session.call(GRANT, &LeaseGrant { ttl: life.as_secs().cast_signed() }).await?.id;
+        session.call(PUT, &Put { key: key.into(), value: Vec::new(), lease }).await.map(drop)
+    }
+
+    /// Removes a key of [`lease_key`](Self::lease_key), with its lease.
+    pub(crate) async fn revoke_key(&self, address: &str, key: &str) -> Result<(), ClientError> {
+        let mut session = self.dial(address).await?;
+        match session.lease_of(key).await? {
+            Some(id) => session.revoke(id).await,
+            None => Ok(()),
+        }
+    }
+}
+
 impl Session {
+    async fn lease_of(&mut self, key: &str) -> Result<Option<i64>, ClientError> {
+        let found = self.call(RANGE, &Range::of(key.as_bytes().to_vec())).await?;
+        Ok(found.kvs.first().map(|pair| pair.lease).filter(|lease| *lease != 0))
+    }
+
     fn leases(&self) -> MutexGuard<'_, HashMap<i64, Instant>> {
         self.client.0.leases.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

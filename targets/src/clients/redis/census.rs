@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 
 use super::{Info, RespConnection, field};
-use crate::clients::census::{Census, Connections};
+use crate::clients::census::{Census, Connections, is_too_many_connections};
 use crate::clients::error::ClientError;
 use crate::clients::resp::Reply;
 
@@ -12,8 +12,11 @@ const SETTING: &str = "maxclients";
 #[async_trait]
 impl Census for RespConnection {
     async fn count(&mut self) -> Result<Option<Connections>, ClientError> {
-        let Reply::Text(text) = self.exchange(&["INFO"]).await? else { return Ok(None) };
-        let info = Info(text);
+        let info = match self.exchange(&["INFO"]).await? {
+            Reply::Text(text) => Info(text),
+            Reply::Error(error) if is_too_many_connections(&error) => return Err(ClientError::redis(&error)),
+            _ => return Ok(None),
+        };
         let number = |name| info.get(name)?.parse::<u64>().ok();
         let Some(clients) = number("connected_clients") else { return Ok(None) };
         // Replicas and the links of a cluster count toward the limit, but not as clients.

@@ -50,6 +50,8 @@ pub(super) struct Known {
     pub(super) uses_fallback: bool,
     /// The number of primaries at the first contact.
     pub(super) primaries: usize,
+    /// Whether the selected containers announced a server that the first contact could not reach.
+    pub(super) is_part_of_system: bool,
     /// Whether etcd may have members that a proxy or `discover=false` keeps from the run.
     pub(super) has_hidden_members: bool,
     /// Maps announced addresses to dialled ones.

@@ -146,6 +146,8 @@ impl System {
                 known.hints.insert(peer.address.clone());
             }
         }
+        known.is_part_of_system = settings.found().is_some()
+            && survey.problems.iter().any(|(peer, _)| survey.member(peer).is_none());
         known.has_hidden_members = settings.kind == Kind::Etcd
             && survey.members.iter().any(|member| {
                 let is_proxy = member.id.is_none();
@@ -269,6 +271,17 @@ impl System {
             count if count > expected => Err(format!("{} each claim to be primary", primaries.join(" and "))),
             _ => Ok(()),
         }
+    }
+
+    /// Returns whether a Redis outside the selected containers has taken over. Clients must not follow it there.
+    #[doc(hidden)]
+    pub async fn has_primary_outside(&self) -> bool {
+        if self.kind() != Kind::Redis || !self.known().is_part_of_system {
+            return false;
+        }
+        let answering = self.rediscover().await;
+        // A primary that is only down is the system's failure.
+        answering.len() == self.servers().len() && primaries(&answering).len() < self.known().primaries
     }
 
     pub(crate) async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Footprint, Servers};
-use crate::clients::census::{Census, Connections};
+use crate::clients::census::{Census, Connections, is_too_many_connections};
+use crate::clients::error::ClientError;
 use crate::clients::protocol::Protocol;
 use crate::clients::redis::RedisProtocol;
 use crate::existing_servers::discovery::within;
@@ -17,10 +18,18 @@ const USUAL_LIMIT: Duration = Duration::from_secs(5);
 pub enum NoCount {
     /// The server does not answer now.
     Down,
+    /// It has refused the connection, because it has too many.
+    Full,
     /// It does not show its use or its limit to this login.
     Withheld,
     /// The client of its product knows no such limit.
     Unsupported,
+}
+
+impl From<ClientError> for NoCount {
+    fn from(error: ClientError) -> Self {
+        if is_too_many_connections(&error.reason) { NoCount::Full } else { NoCount::Down }
+    }
 }
 
 /// Counts the connections of one server, on a connection of its own.
@@ -82,10 +91,10 @@ impl ConnectionGauge {
             Some(census) => census,
             None => {
                 let opened = within(self.limit, self.protocol.census(&self.address)).await;
-                opened.map_err(|_| NoCount::Down)?.ok_or(NoCount::Unsupported)?
+                opened?.ok_or(NoCount::Unsupported)?
             }
         };
-        let counted = within(self.limit, census.count()).await.map_err(|_| NoCount::Down)?;
+        let counted = within(self.limit, census.count()).await?;
         let connections = counted.ok_or(NoCount::Withheld)?;
         self.census = Some(census);
         Ok(connections)

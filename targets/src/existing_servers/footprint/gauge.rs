@@ -57,6 +57,8 @@ pub struct Evictions {
     pub writes: u64,
     /// A replica gets all data, but ignores its limit until it is promoted.
     pub is_replica: bool,
+    /// Whether the limit is that of its container, at which the kernel kills it.
+    pub is_confined: bool,
 }
 
 impl Evictions {
@@ -84,6 +86,30 @@ pub struct Gauge {
     redis: Option<Primaries>,
     /// Before etcd 3.6, the quota is only on the large page of metrics.
     quota: Option<u64>,
+    container: Option<ContainerLimit>,
+}
+
+/// The memory that the container of a Redis may use.
+struct ContainerLimit {
+    bytes: u64,
+    /// What the process has beside its data. The first reading sets it, so that the limit does not waver.
+    overhead: Option<u64>,
+}
+
+impl ContainerLimit {
+    /// Takes the place of `maxmemory` if the server would reach it first.
+    fn apply(&mut self, reading: &mut Reading, info: &Info) {
+        let resident = info.get("used_memory_rss").and_then(|bytes| bytes.parse().ok()).unwrap_or(0_u64);
+        let overhead = *self.overhead.get_or_insert(resident.saturating_sub(reading.used));
+        let limit = self.bytes.saturating_sub(overhead).max(1);
+        if let StoreState::Redis(evictions) = &mut reading.store
+            && reading.limit.is_some_and(|maxmemory| maxmemory == 0 || maxmemory > limit)
+        {
+            reading.limit = Some(limit);
+            evictions.are_possible = false;
+            evictions.is_confined = true;
+        }
+    }
 }
 
 impl Footprint {
@@ -96,6 +122,7 @@ impl Footprint {
             address,
             redis: system.redis().map(|redis| Primaries::new(system, &redis.dialer)),
             quota: None,
+            container: None,
         };
         system.servers().into_iter().map(|server| gauge(server.address)).collect()
     }
@@ -113,6 +140,11 @@ impl Gauge {
         &self.address
     }
 
+    /// Declares that the server's container may use this many bytes of memory.
+    pub fn confine(&mut self, bytes: u64) {
+        self.container = Some(ContainerLimit { bytes, overhead: None });
+    }
+
     /// Asks the server.
     ///
     /// # Errors
@@ -127,7 +159,13 @@ impl Gauge {
         match redis.call(&self.address, &[command(&["INFO"])], false).await.pop() {
             Some(Reply::Text(text)) => match Info(text) {
                 info if is_replica(&info) && !can_take_over(&info) => Err(NoReading::Replica),
-                info => of_redis(&info).ok_or_else(incomplete),
+                info => {
+                    let mut reading = of_redis(&info).ok_or_else(incomplete)?;
+                    if let Some(container) = &mut self.container {
+                        container.apply(&mut reading, &info);
+                    }
+                    Ok(reading)
+                }
             },
             Some(Reply::Error(error)) if redis.is_down(&self.address) => Err(NoReading::Down(error)),
             Some(Reply::Error(error)) => Err(NoReading::Withheld(error)),
@@ -194,6 +232,7 @@ fn of_redis(info: &Info) -> Option<Reading> {
         explained,
         writes: or_zero("rdb_changes_since_last_save"),
         is_replica: is_replica(info),
+        is_confined: false,
     };
     Some(Reading { used, limit, store: StoreState::Redis(evictions) })
 }

@@ -1,6 +1,7 @@
 //! Stores records and deletes keys, in Redis or in etcd. Each method makes one attempt.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
@@ -31,6 +32,13 @@ pub(super) trait Keyspace: Send {
 
     /// Deletes the record's keys and adds their number to `deleted`, also if some remain.
     async fn delete(&mut self, record: &Record, deleted: &mut u64) -> Result<(), String>;
+
+    /// Makes a key exist for `life` from now on, by the servers' clock.
+    async fn set_expiring(&mut self, key: &str, life: Duration) -> Result<(), String>;
+
+    async fn delete_expiring(&mut self, key: &str) -> Result<(), String>;
+
+    async fn exists(&mut self, key: &str) -> Result<bool, String>;
 }
 
 pub(super) fn open(system: &Arc<System>) -> Box<dyn Keyspace> {
@@ -113,6 +121,27 @@ impl Keyspace for Primaries {
             result => result,
         }
     }
+
+    async fn set_expiring(&mut self, key: &str, life: Duration) -> Result<(), String> {
+        self.send_one(&["SET", key, "1", "EX", &life.as_secs().to_string()]).await.map(drop)
+    }
+
+    async fn delete_expiring(&mut self, key: &str) -> Result<(), String> {
+        match self.send_one(&["DEL", key]).await {
+            Err(error) if is_forbidden(&error) => self.send_one(&["UNLINK", key]).await.map(drop),
+            result => result.map(drop),
+        }
+    }
+
+    /// One server that has the key is enough, but all must answer to show that none has it.
+    async fn exists(&mut self, key: &str) -> Result<bool, String> {
+        self.forget_failures();
+        let answers = self.send(&[command(&["EXISTS", key])]).await;
+        if answers.iter().any(|(_, answer)| *answer == Ok(Reply::Int(1))) {
+            return Ok(true);
+        }
+        answers.into_iter().find_map(|(_, answer)| answer.err()).map_or(Ok(false), Err)
+    }
 }
 
 /// The members of an etcd cluster. A request to any of them applies to all.
@@ -175,5 +204,18 @@ impl Keyspace for Members {
     async fn delete(&mut self, record: &Record, deleted: &mut u64) -> Result<(), String> {
         *deleted += self.delete_prefix(&record.prefix).await?;
         Ok(())
+    }
+
+    async fn set_expiring(&mut self, key: &str, life: Duration) -> Result<(), String> {
+        self.ask(|etcd, at| Box::pin(async move { etcd.lease_key(&at, key, life).await })).await
+    }
+
+    async fn delete_expiring(&mut self, key: &str) -> Result<(), String> {
+        self.ask(|etcd, at| Box::pin(async move { etcd.revoke_key(&at, key).await })).await
+    }
+
+    async fn exists(&mut self, key: &str) -> Result<bool, String> {
+        let count = self.ask(|etcd, at| Box::pin(async move { etcd.count_prefix(&at, key).await }));
+        Ok(count.await? > 0)
     }
 }

@@ -48,6 +48,18 @@ impl Keyspace for Holders {
         Ok(0)
     }
 
+    async fn set_expiring(&mut self, _: &str, _: Duration) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn delete_expiring(&mut self, _: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn exists(&mut self, _: &str) -> Result<bool, String> {
+        Ok(false)
+    }
+
     /// Every server is asked, because a partition may have left two primaries.
     async fn delete(&mut self, _: &Record, _: &mut u64) -> Result<(), String> {
         let mut has_primary = false;

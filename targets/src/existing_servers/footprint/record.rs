@@ -25,8 +25,11 @@ pub struct Record {
     pub prefix: String,
     /// Identifies the process of the run.
     pub owner: BTreeMap<String, String>,
-    /// The Unix time after which the run counts as aborted, in seconds.
+    /// The Unix time after which a run without a heartbeat counts as aborted, in seconds.
     pub expires: u64,
+    /// How often the run has stored the record since its first heartbeat. Zero if it has none.
+    #[serde(default)]
+    renewals: u64,
     /// Whether the keys have been removed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
@@ -88,6 +91,22 @@ impl Record {
 
     pub(super) fn to_json(&self) -> String {
         serde_json::json!(self).to_string()
+    }
+
+    /// Returns whether the run keeps a heartbeat on the servers while it lives.
+    pub fn has_heartbeat(&self) -> bool {
+        self.renewals > 0
+    }
+
+    /// Returns whether this heartbeat is the first.
+    pub(super) fn begin_heartbeat(&mut self) -> bool {
+        let is_first = !self.has_heartbeat();
+        self.renewals = self.renewals.max(1);
+        is_first
+    }
+
+    pub(super) fn count_renewal(&mut self) {
+        self.renewals += u64::from(self.has_heartbeat());
     }
 
     /// Returns the ID of the run.

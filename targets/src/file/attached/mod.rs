@@ -262,7 +262,7 @@ pub fn attach(
         has_readiness: true,
         has_data: service.takes_disk,
         elects_primary: elects_primary
-            && (is_application || !service.nodes.iter().any(|node| lone_proxies.contains(node)))
+            && !service.nodes.iter().any(|node| lone_proxies.contains(node))
             && service.nodes.iter().any(|node| match entrances.is_empty() {
                 true => likely.contains(node),
                 false => servers.contains(node),
@@ -360,9 +360,9 @@ impl AttachedTarget {
         self.entrances.iter().any(|own| own == node)
     }
 
-    /// Returns whether the role that a node reports is that of another. A target file has the last word on that.
+    /// Returns whether the role that a node reports is that of another.
     fn has_borrowed_role(&self, node: &str) -> bool {
-        self.is_entrance(node) || !self.has_own_addresses && self.lone_proxies.iter().any(|own| own == node)
+        self.is_entrance(node) || self.lone_proxies.iter().any(|own| own == node)
     }
 
     /// Returns the address of a server that clients reach only through a proxy.

@@ -135,13 +135,6 @@ impl Attachment for AttachedTarget {
             Clients::Discovered(endpoints) => self.contact_announcing(endpoints, &mut attempt).await?,
             Clients::OfFile(target) => self.contact_answering(target, &mut attempt).await?,
         };
-        let has_primary = self.roles.iter().any(|role| role.elects_primary);
-        if let Some(proxy) = self.lone_proxies.first().filter(|_| self.has_own_addresses && has_primary) {
-            attempt.warnings.push(format!(
-                "{proxy} seems to be a proxy, and `primaries` would select it instead of the server behind it; \
-                 name the server's service in a fault, as in `kill@SERVICE`"
-            ));
-        }
         let _ = self.found.set(found);
         let _ = self.test_ports.set(test_ports);
         let _ = self.unfinished_steps.set(steps);

@@ -532,6 +532,7 @@ impl AttachedNode {
             Task::ReadLog { from } => log_answer(&self.log(), from),
             Task::Member(MemberTask::Activity) => self.activity().await?,
             Task::Member(MemberTask::Invocation) => Answer::Done(json!(self.invocation().await)),
+            Task::Member(MemberTask::MemoryLimit) => Answer::Done(json!(self.member.borrow().memory_limit)),
             Task::ReadFile(_) => self.ask_present(task).await.unwrap_or_else(not_running),
             Task::Member(MemberTask::Describe) => {
                 let member = self.member.borrow().clone();

@@ -49,6 +49,8 @@ pub(super) struct Member {
     pub(super) published: BTreeMap<u16, u16>,
     /// Whether its container or pod has a seccomp or AppArmor profile that its owner has written.
     pub(super) has_custom_profile: bool,
+    /// The bytes of memory at which the kernel kills its server.
+    pub(super) memory_limit: Option<u64>,
     /// Whether its container was named, and may be another one than the server's.
     pub(super) is_named: bool,
 }

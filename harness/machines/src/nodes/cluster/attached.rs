@@ -2,6 +2,7 @@
 
 mod progress;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -131,6 +132,22 @@ impl Cluster {
             }
         }
         steps
+    }
+
+    /// Returns the bytes of memory that each container with such a limit may use, by its node.
+    #[doc(hidden)]
+    pub async fn memory_limits(&self) -> BTreeMap<String, u64> {
+        let mut limits = BTreeMap::new();
+        if self.target.capabilities().attachment.is_none() {
+            return limits;
+        }
+        for (name, handle) in self.names.iter().zip(&self.nodes) {
+            if let Ok(Answer::Done(limit)) = handle.node.perform(Task::Member(MemberTask::MemoryLimit)).await
+            {
+                limits.extend(limit.as_u64().map(|bytes| (name.clone(), bytes)));
+            }
+        }
+        limits
     }
 
     /// Asks what the members run. Their commands can have secrets.

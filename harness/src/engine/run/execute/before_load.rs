@@ -55,7 +55,9 @@ impl Phases<'_> {
     /// Reads the elements that a set has already. Other old data is unknown, and the judgement must allow for it.
     async fn note_old_data(&self, load: &mut Load) -> Result<(), ExecuteError> {
         let Backend::Attached(options) = &self.plan.backend else { return Ok(()) };
-        let mut is_unread = false;
+        // Nothing removes what a target file's clients write, so running containers can have it from an earlier run.
+        let mut is_unread =
+            options.source.is_shared() && self.shared.is_none() && self.old_elements.is_none();
         if let Some(old) = &self.old_elements {
             // A proxy accepts connections long before the application behind it answers.
             let read = Listing::until_answered(READ);

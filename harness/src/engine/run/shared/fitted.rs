@@ -105,8 +105,10 @@ impl<G: Generator> Generator for Fitted<G> {
 
     fn update(&mut self, thread: Thread, event: &Event) {
         self.missing_operations = self.missing_operations.saturating_sub(u64::from(!event.is_invoke()));
-        if let Some(headroom) = self.headroom.as_ref().filter(|_| event.is_invoke()) {
-            headroom.note_sent(&event.value);
+        match &self.headroom {
+            Some(headroom) if event.is_invoke() => headroom.note_sent(&event.value),
+            Some(headroom) => headroom.note_completion(event),
+            None => {}
         }
         self.load.update(thread, event);
     }

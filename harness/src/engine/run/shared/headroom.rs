@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use checkers::Value;
+use checkers::{Event, Value};
 use futures_util::future::join_all;
 use machines::backend::attached::Allowance;
 use machines::interrupt::Interrupt;
 use results::internal::{RoomEvent, size};
 use results::nemesis::events::EvictionEvent;
-use targets::endpoints::Footprint;
+use targets::endpoints::{Footprint, Kind};
 use targets::internal::{Evictions, Gauge, NoReading, Reading, StoreState};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -30,6 +30,8 @@ const WATCH: Duration = Duration::from_secs(1);
 const LOOSE_WATCH: Duration = Duration::from_secs(5);
 /// A full Redis gets this many close readings to show that other clients make it evict.
 const CACHE_READINGS: usize = 20;
+/// One timeout must not get a run refused.
+const FIRST_LOOKS: usize = 3;
 
 type SharedGauge = Arc<tokio::sync::Mutex<Gauge>>;
 
@@ -40,6 +42,7 @@ pub(super) struct Headroom {
     clients: u32,
     time_limit: Duration,
     may_overfill: bool,
+    may_be_unmeasured: bool,
     /// Whether a fault of the run can promote a replica.
     can_promote: bool,
     /// The policies `volatile-*` evict only such keys.
@@ -53,6 +56,8 @@ pub(super) struct Headroom {
 #[derive(Default)]
 struct State {
     gauges: BTreeMap<String, SharedGauge>,
+    /// The bytes of memory that the container of a node may use.
+    memory_limits: BTreeMap<String, u64>,
     servers: BTreeMap<String, Server>,
     /// The time limit of the load on the run's clock.
     load_end: Option<u64>,
@@ -115,6 +120,19 @@ fn has_alarm(reading: &Reading) -> bool {
     matches!(reading.store, StoreState::Etcd { has_alarm: true, .. })
 }
 
+/// Returns the refusal of a server that does not show how full it is.
+fn unmeasured(address: &str, why: &str, is_etcd: bool) -> String {
+    let remedy = if is_etcd {
+        "let the user read the status, and give --endpoint the client port of a member that serves /metrics"
+    } else {
+        "allow INFO for this user (`+info` in its ACL), or give --endpoint a server that answers INFO"
+    };
+    format!(
+        "cannot read how full {address} is ({why}), so the run could not stop in time; {remedy}. {}",
+        Allowance::Unmeasured.offer()
+    )
+}
+
 impl Headroom {
     pub(super) fn new(plan: &Plan, footprint: Arc<Footprint>, recorder: Arc<Recorder>) -> Self {
         let is_lock = |needed: &Capability| matches!(needed, Capability::Lock | Capability::NamedLocks);
@@ -127,6 +145,7 @@ impl Headroom {
             clients: plan.concurrency,
             time_limit: plan.time_limit,
             may_overfill: plan.may_overfill,
+            may_be_unmeasured: plan.may_be_unmeasured || plan.may_overfill,
             can_promote: plan.schedule.faults().any(reaches_servers),
             has_expiring_keys: plan.client.is_some() || plan.workload.requires().iter().any(is_lock),
             state: Mutex::default(),
@@ -138,10 +157,20 @@ impl Headroom {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Takes the memory limits of the containers, by their nodes. Call it before the first reading.
+    pub(super) fn confine(&self, memory_limits: BTreeMap<String, u64>) {
+        self.state().memory_limits = memory_limits;
+    }
+
     /// Returns the gauges of all servers, also of those that were found during the run.
     fn gauges(&self) -> BTreeMap<String, SharedGauge> {
-        let known = &mut self.state().gauges;
-        for gauge in self.footprint.gauges() {
+        let State { gauges: known, memory_limits, .. } = &mut *self.state();
+        for mut gauge in self.footprint.gauges() {
+            // The host of a server in a container is its node.
+            let node = gauge.address().rsplit_once(':').map(|(host, _)| host);
+            if let Some(bytes) = node.and_then(|node| memory_limits.get(node)) {
+                gauge.confine(*bytes);
+            }
             known.entry(gauge.address().to_owned()).or_insert_with(|| Arc::new(gauge.into()));
         }
         known.clone()
@@ -165,6 +194,8 @@ impl Headroom {
         let looks = join_all(gauges.values().map(|gauge| self.first_look(gauge))).await;
         let has_reading = looks.iter().any(Result::is_ok);
         let has_cache = looks.iter().flatten().any(|server| server.is_cache);
+        let has_limit = looks.iter().flatten().any(|server| server.first.limit.is_some());
+        let is_etcd = self.footprint.kind() == Some(Kind::Etcd);
         let mut unreadable =
             gauges.is_empty().then(|| "the servers' storage (only Redis and etcd show it)".to_owned());
         for (address, look) in gauges.into_keys().zip(looks) {
@@ -185,6 +216,11 @@ impl Headroom {
                 Err(NoReading::Down(why)) if !has_reading => why,
                 Err(_) => continue,
             };
+            // Each member of etcd has all data, so one of them shows the growth of all.
+            let is_shown_by_others = is_etcd && has_limit;
+            if !self.may_be_unmeasured && !is_shown_by_others {
+                return Err(unmeasured(&address, &why, is_etcd));
+            }
             unreadable.get_or_insert(format!("{address} ({why})"));
             record_event(&self.recorder, &RoomEvent::Unreadable { server: address });
         }
@@ -207,7 +243,13 @@ impl Headroom {
 
     async fn first_look(&self, gauge: &SharedGauge) -> Result<Server, NoReading> {
         let mut gauge = gauge.lock().await;
-        let mut server = self.classify(&mut gauge).await?;
+        let mut look = self.classify(&mut gauge).await;
+        for _ in 1..FIRST_LOOKS {
+            if matches!(look, Err(NoReading::Down(_))) {
+                look = self.classify(&mut gauge).await;
+            }
+        }
+        let mut server = look?;
         // The keys that expire can be much smaller or larger than the others, and only they were evicted.
         if let StoreState::Redis(evictions) = &mut server.first.store
             && evictions.keys > 0
@@ -257,6 +299,11 @@ impl Headroom {
             return None;
         }
         let (limit, harm, remedy) = match evictions(first) {
+            Some(evictions) if evictions.is_confined => (
+                "container's memory for data",
+                "run out of memory and be killed",
+                "raise the container's memory limit",
+            ),
             Some(it) if it.are_possible && can_make_room => {
                 ("maxmemory", "evict keys, as even a connection can", "raise maxmemory")
             }
@@ -376,6 +423,13 @@ impl Headroom {
             if let Some(budget) = server.budget.as_ref().filter(|_| is_limited) {
                 server.allowed = budget.allows_in_cache(*sent, server.displaced());
             }
+        }
+    }
+
+    /// Ends the run if an operation has met a limit on connections that no gauge shows.
+    pub(super) fn note_completion(&self, completion: &Event) {
+        if self.occupancy.as_ref().is_some_and(|occupancy| occupancy.note_completion(completion)) {
+            self.exhausted.raise();
         }
     }
 

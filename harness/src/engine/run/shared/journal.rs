@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use machines::backend::docker::cleanup::detach;
-use machines::backend::docker::owner::Owner;
+use machines::backend::docker::owner::{ControllerState, Owner};
 use machines::sandbox::exit_now;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
@@ -34,6 +34,16 @@ pub(crate) fn read(mut journal: File) -> io::Result<Record> {
     last.ok_or_else(|| io::Error::other("it has no record of a run"))
 }
 
+/// Returns the process of the run that has stored a record.
+pub(crate) fn owner(record: &Record) -> Owner {
+    Owner::of(&record.owner.clone().into_iter().collect()).unwrap_or_default()
+}
+
+/// Returns what this machine knows about that process.
+pub(crate) fn controller(record: &Record) -> ControllerState {
+    owner(record).controller_state(true)
+}
+
 /// Returns whether the run in `dir` could not remove its keys.
 pub(crate) fn has_leftovers(dir: &Path) -> bool {
     File::open(dir.join(JOURNAL)).and_then(read).is_ok_and(|record| !record.removed)
@@ -54,7 +64,7 @@ impl KeyRemover {
         let Some(footprint) = plan.target.existing_servers().footprint(&plan.options) else {
             return Ok(None);
         };
-        // Without an owner, `clean` goes by the expiry of the record.
+        // Without an owner, `clean` goes by the heartbeat.
         let owner = Owner::new().map(|owner| owner.labels().into_iter().collect()).unwrap_or_default();
         footprint
             .begin(File::create(dir.join(JOURNAL))?, owner, plan.time_limit)

@@ -1,14 +1,15 @@
 //! Watches the connections of each server, and says when the run must give its own back.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use checkers::Event;
 use machines::interrupt::Interrupt;
 use results::internal::RoomEvent;
 use results::text::visible;
 use targets::endpoints::Footprint;
-use targets::internal::{ConnectionGauge, Connections, NoCount};
+use targets::internal::{ConnectionGauge, Connections, NoCount, is_hidden_limit, is_too_many_connections};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -34,6 +35,8 @@ pub(super) struct Occupancy {
     clients: u32,
     /// Planning has counted the connections of `--endpoint`. Containers can be asked only once the run has begun.
     is_fitted: bool,
+    /// A server that does not show its limit. Only a refusal then shows that the limit is reached.
+    hidden: OnceLock<String>,
     /// The servers that have too few connections left.
     crowded: Mutex<BTreeMap<String, Crowded>>,
 }
@@ -43,6 +46,8 @@ struct Crowded {
     allowed: Allowed,
     free: u64,
 }
+
+const REFUSING: Crowded = Crowded { allowed: Allowed::Nothing, free: 0 };
 
 /// Decides from the readings of one server whether the run may keep its connections.
 struct Pressure {
@@ -78,6 +83,7 @@ impl Occupancy {
             demand: plan.connections,
             clients: plan.concurrency,
             is_fitted: !plan.endpoints.is_empty(),
+            hidden: OnceLock::new(),
             crowded: Mutex::default(),
         })
     }
@@ -92,14 +98,24 @@ impl Occupancy {
         if let Some(shortage) = self.demand.shortage(self.clients, &counts).filter(|_| !self.is_fitted) {
             return Err(shortage);
         }
-        let hidden = counts.iter().find(|(_, count)| *count == Err(NoCount::Withheld));
-        Ok(hidden.map(|(server, _)| {
-            format!(
-                "cannot read the connection limit of {}; make sure that it has room for {} more connections",
-                visible(server),
-                self.demand.of_clients(self.clients)
-            )
-        }))
+        let Some(server) = connections::hidden(&counts) else { return Ok(None) };
+        Ok(Some(format!(
+            "cannot read the connection limit of {}; the run takes up to {} connections, and ends if one is refused",
+            visible(self.hidden.get_or_init(|| server.to_owned())),
+            self.demand.of_clients(self.clients)
+        )))
+    }
+
+    /// Returns whether an operation has met a limit that no gauge shows. The run must then give its connections back.
+    pub(super) fn note_completion(&self, completion: &Event) -> bool {
+        let Some(error) = completion.error().and_then(|error| error.as_str()) else { return false };
+        let is_refused =
+            is_hidden_limit(error) || self.hidden.get().is_some() && is_too_many_connections(error);
+        if is_refused {
+            let node = completion.node.as_ref().map_or("a server", |node| node.as_str());
+            self.crowded().insert(node.to_owned(), REFUSING);
+        }
+        is_refused
     }
 
     /// Reads each server in a task of its own, and raises `exhausted` when one stays full.
@@ -136,15 +152,22 @@ impl Occupancy {
                         return exhausted.raise();
                     }
                 }
-                Err(NoCount::Down) => {
+                Err(NoCount::Full) if self.hidden.get().is_some() => {
+                    self.crowded().insert(server, REFUSING);
+                    return exhausted.raise();
+                }
+                // Each reading takes a new connection then, and so meets the refusals that other applications get.
+                Err(NoCount::Withheld) => {
+                    self.hidden.get_or_init(|| server.clone());
+                    self.crowded().remove(&server);
+                    pause = WATCH;
+                }
+                Err(NoCount::Down | NoCount::Full) => {
                     self.crowded().remove(&server);
                     pressure.full_since = None;
                     pause = pause.max(WATCH);
                 }
-                Err(NoCount::Withheld | NoCount::Unsupported) => {
-                    self.crowded().remove(&server);
-                    return;
-                }
+                Err(NoCount::Unsupported) => return,
             }
             sleep(pause).await;
         }

@@ -2,6 +2,9 @@
 //!
 //! Many servers choose their interface or their own address by the default route. Since Docker 25, an internal network
 //! has none. So the containers get a gateway at an address that nothing has.
+//!
+//! This machine has an address in each network, usually the first one. A project can name that address to reach the
+//! user's own servers, so in the copy this machine gets another one.
 
 use std::net::Ipv4Addr;
 
@@ -33,9 +36,18 @@ fn unused_address(subnet: &str, settings: &str) -> Option<Ipv4Addr> {
     let (base, bits) = subnet.split_once('/')?;
     let hosts = u32::MAX.checked_shr(bits.parse().ok()?)?;
     let base = u32::from(base.parse::<Ipv4Addr>().ok()?) & !hosts;
-    // The first address is that of the bridge.
+    // The first address is usually that of the bridge.
     let mut candidates = (2..hosts).rev().take(64).map(|host| Ipv4Addr::from(base | host));
     candidates.find(|address| !settings.contains(&format!("\"{address}\"")))
+}
+
+/// Gives the bridge of an IPv4 pool the unused address below that of the dead end.
+fn move_bridge(pool: &mut Json, settings: &str) {
+    let subnet = text(&pool["subnet"]);
+    let Some(dead_end) = unused_address(subnet, settings) else { return };
+    if let Some(address) = unused_address(subnet, &format!("{settings}\"{dead_end}\"")) {
+        pool["gateway"] = json!(address);
+    }
 }
 
 impl Project {
@@ -90,6 +102,13 @@ impl Project {
         for key in &created {
             copy["networks"][key] = json!({"name": copy["networks"][key]["name"], "external": true});
         }
+        let internal = copy["networks"].as_object_mut().into_iter().flat_map(|all| all.values_mut());
+        for network in internal.filter(|_| !options.allowed.contains(&Allowance::Internet)) {
+            for pool in network.pointer_mut("/ipam/config").and_then(Json::as_array_mut).into_iter().flatten()
+            {
+                move_bridge(pool, &self.resolved.to_string());
+            }
+        }
         // Podman's networks stay internal, and then forward no query.
         if !is_podman {
             self.keep_queries_inside(copy, &created);
@@ -119,11 +138,12 @@ impl Project {
         let fixed = list(&network["ipam"]["config"]).first();
         let mut failure = String::new();
         for _ in 0..if fixed.is_some() { 1 } else { MAX_TRIES } {
-            let pool = match fixed {
+            let mut pool = match fixed {
                 Some(pool) => pool.clone(),
                 None => json!({"subnet": free_subnet(docker, network).await?}),
             };
             let Some(gateway) = self.gateway_in(text(&pool["subnet"])) else { return Ok(false) };
+            move_bridge(&mut pool, &self.resolved.to_string());
             if is_podman {
                 if create_on_podman(network, &pool, gateway).await.is_some() {
                     return Ok(true);

@@ -39,6 +39,8 @@ pub enum Allowance {
     EngineSocket,
     /// Skew the clocks of running containers or pods; keys that expire do not return
     Clock,
+    /// Run on a Redis or etcd that does not show how full it is; the limits that it shows still apply
+    Unmeasured,
     /// Let a run fill a running Redis or etcd beyond its maxmemory or quota, and take a server's last connections
     Overfill,
 }
@@ -71,6 +73,10 @@ impl Allowance {
             Allowance::Privileged => "the copy can then change this machine's devices, kernel and data",
             Allowance::EngineSocket => {
                 "the copy can then change or remove any of your containers and volumes"
+            }
+            Allowance::Unmeasured => {
+                "a full server can then evict the keys of other applications or refuse their writes, and an evicted \
+                 key of the run looks like a lost write"
             }
             Allowance::Overfill => "other applications can then lose keys, or be unable to write or connect",
             Allowance::Clock => {

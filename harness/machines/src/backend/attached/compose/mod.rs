@@ -16,6 +16,7 @@
 //! | `binds` | where bind mounts lead |
 //! | `files` | copies of writable bind mounts, and the directories of simulated disks |
 //! | `data` | which of those files are the user's data |
+//! | `stored_settings` | the settings that a copy would lose with that data |
 //! | `disks` | which services can have such a disk |
 //! | `images` | the images that the engine lacks |
 //! | `job_ports` | where workers report their jobs |
@@ -43,6 +44,7 @@ mod second_instance;
 mod settings;
 mod stand_ins;
 mod start;
+mod stored_settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -213,12 +215,14 @@ impl Project {
         entries(&self.resolved["networks"]).any(|(_, network)| !list(&network["ipam"]["config"]).is_empty())
     }
 
-    /// Fails if one of the services could reach beyond a private copy, and the user has not allowed that.
+    /// Fails if one of the services could reach beyond a private copy, and the user has not allowed that. Also
+    /// fails if the copy of a database would lack its settings.
     ///
     /// # Errors
     /// Names the service, its setting, the safe remedy, and the value of `--allow` with its risk.
     pub fn check_isolation(&self, options: &Options) -> Result<(), AttachError> {
         hazards::check(&self.resolved, &options.services, &options.allowed)?;
+        self.check_stored_settings(options)?;
         self.check_addresses(options)
     }
 

@@ -177,6 +177,10 @@ pub(super) fn describe(found: ContainerInspectResponse) -> Member {
         ports: config.exposed_ports.iter().flatten().filter_map(|port| tcp_port(port)).collect(),
         published,
         has_custom_profile: found.host_config.as_ref().is_some_and(security::has_custom_profile),
+        memory_limit: found
+            .host_config
+            .and_then(|host| u64::try_from(host.memory?).ok())
+            .filter(|bytes| *bytes > 0),
         is_named: false,
     }
 }

@@ -183,8 +183,26 @@ pub(super) fn member(pod: &Json, main: &Json, server_ports: &[u16], services: &[
         ports,
         published: BTreeMap::new(),
         has_custom_profile: security::has_custom_profile(pod, main),
+        memory_limit: bytes(text(&main["resources"]["limits"]["memory"])),
         is_named: false,
     }
+}
+
+/// Parses a quantity such as `512Mi`.
+fn bytes(quantity: &str) -> Option<u64> {
+    let number = quantity.trim_end_matches(char::is_alphabetic);
+    let unit = &quantity[number.len()..];
+    let base: f64 = if unit.ends_with('i') { 1024.0 } else { 1000.0 };
+    let power = match unit.trim_end_matches('i') {
+        "m" => -1,
+        "" => 0,
+        "k" | "K" => 1,
+        "M" => 2,
+        "G" => 3,
+        "T" => 4,
+        _ => return None,
+    };
+    Some((number.parse::<f64>().ok()? * base.powi(power)) as u64).filter(|bytes| *bytes > 0)
 }
 
 fn selects(service: &Json, pod: &Json) -> bool {
@@ -270,5 +288,12 @@ mod tests {
         assert_eq!(main_container(&pod, &[6379])["name"], "plain");
         pod["metadata"] = json!({"annotations": {DEFAULT_CONTAINER: "own"}});
         assert_eq!(main_container(&pod, &[6379])["name"], "own");
+    }
+
+    #[test]
+    fn a_memory_limit_can_have_any_unit() {
+        let limits = ["512Mi", "2G", "129e6", "4096", "1500000m", "0", ""].map(bytes);
+        assert_eq!(limits[..5], [512 << 20, 2_000_000_000, 129_000_000, 4096, 1500].map(Some));
+        assert_eq!(limits[5..], [None, None]);
     }
 }
