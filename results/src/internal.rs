@@ -59,7 +59,9 @@ pub use crate::record::deployment::{
 };
 pub use crate::record::early_end::{CAUSE, EarlyEnd, WithCause};
 pub use crate::record::experiments::{BurstsEvent, ControlEvent, SlowRecoveryEvent};
-pub use crate::record::failure_events::{BrokenInvariantEvent, FailedUpgradeEvent, SeveralPrimariesEvent};
+pub use crate::record::failure_events::{
+    BrokenInvariantEvent, BrokenWitnessEvent, FailedUpgradeEvent, SeveralPrimariesEvent,
+};
 pub use crate::record::fault_classes::Effect as FaultEffect;
 pub use crate::record::final_wait::{FinalWaitEvent, Unproven};
 pub use crate::record::late_steps::LateStepsEvent;

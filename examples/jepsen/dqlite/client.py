@@ -16,6 +16,8 @@ CREDIT = "UPDATE accounts SET balance = balance + ? WHERE name = ?"
 
 
 class Dqlite(stormglass.Client):
+    reconnects = False
+
     def connect(self) -> None:
         self.server = HTTPConnection(self.host, self.port, timeout=self.timeout)
         self.server.connect()

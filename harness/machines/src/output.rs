@@ -1,8 +1,8 @@
 //! Prints to standard output and standard error.
 //!
 //! Use these functions instead of `println!`, which panics if a reader such as `head` closes the pipe. A
-//! closed pipe must neither abort a run nor change its exit code. They also escape the
-//! [commands of CI runners](runner_commands).
+//! closed pipe must neither abort a run nor change its exit code, whereas any other error [loses the
+//! result](lose_result). They also escape the [commands of CI runners](runner_commands).
 
 pub mod runner_commands;
 
@@ -10,6 +10,8 @@ use std::fmt::Display;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::fd::AsRawFd;
 use std::sync::OnceLock;
+use std::sync::Once;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use model::text::rough_time;
 use model::text::visible_lines;
@@ -29,18 +31,32 @@ pub fn mask_with(mask: Mask) {
     let _ = MASK.set(mask);
 }
 
+static HAS_LOST_RESULT: AtomicBool = AtomicBool::new(false);
+
 /// Prints a line to standard output.
 pub fn out(line: impl Display) {
-    print_out(&line.to_string());
+    note_printed(writeln!(io::stdout(), "{}", runner_commands::escape(&line.to_string())));
 }
 
-fn print_out(line: &str) {
-    match writeln!(std::io::stdout(), "{}", runner_commands::escape(line)) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            err(format_args!("error: cannot write to standard output: {error}"));
-        }
-        _ => {}
+/// Takes the outcome of a write to standard output.
+pub fn note_printed(printed: io::Result<()>) {
+    static REPORTED: Once = Once::new();
+    if let Err(error) = printed
+        && error.kind() != ErrorKind::BrokenPipe
+    {
+        REPORTED.call_once(|| lose_result(&format_args!("cannot write to standard output: {error}")));
     }
+}
+
+/// Prints why a result was not written. The command may go on, but exits as a failure of the harness.
+pub fn lose_result(error: &dyn Display) {
+    HAS_LOST_RESULT.store(true, Ordering::Relaxed);
+    print_error(Exit::HarnessFailure, error);
+}
+
+/// Returns whether [`lose_result`] was called.
+pub fn has_lost_result() -> bool {
+    HAS_LOST_RESULT.load(Ordering::Relaxed)
 }
 
 /// Prints a line to standard error.

@@ -14,6 +14,14 @@ use crate::commands::cli::{self, Command};
 
 /// Runs the command of this process, and returns its exit code.
 pub fn main() -> ExitCode {
+    let exit = perform();
+    if output::has_lost_result() && exit != ExitCode::from(Exit::Interrupted) {
+        return Exit::HarnessFailure.into();
+    }
+    exit
+}
+
+fn perform() -> ExitCode {
     if let Some(exit) = node::serve_target(std::env::args_os()) {
         return exit.into();
     }
@@ -26,10 +34,13 @@ pub fn main() -> ExitCode {
             let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
             let masked = crate::engine::secrets::message_without_secrets(&error.to_string(), &words);
             let shown = runner_commands::escape(&masked);
-            let _ = match error.use_stderr() && shown != error.to_string() {
-                true => std::io::stderr().write_all(shown.as_bytes()),
-                false => error.print(),
-            };
+            if !error.use_stderr() {
+                output::note_printed(error.print());
+            } else if shown == error.to_string() {
+                let _ = error.print();
+            } else {
+                let _ = std::io::stderr().write_all(shown.as_bytes());
+            }
             return exit.into();
         }
     };

@@ -14,6 +14,7 @@ use crate::engine::metrics::Exporter;
 use crate::engine::perform::directory::{Role, Stored, perform_stored};
 use crate::engine::perform::{exit_after, prepare};
 use crate::engine::plan::Plan;
+use crate::engine::plan::driven::Strict;
 use crate::engine::test_link::TestLink;
 use crate::engine::test_link::outcome::{Judged, Outcome};
 use crate::engine::test_link::protocol::{Operation, Request};
@@ -51,7 +52,12 @@ fn perform(drive: &DriveArgs, link: &Arc<TestLink>) -> Result<Stored, Stopped> {
     let bad_input = |error: &dyn Display| stopped(Exit::BadInput, error);
     let mut metrics = Exporter::new(args.metrics_file.as_deref()).map_err(|error| bad_input(&error))?;
     let seed = u64::from(rand::random::<u32>());
-    let mut plan = Plan::for_tests(args, link, seed, drive.strict).map_err(|error| bad_input(&error))?;
+    let strict = match drive.strict {
+        Some(false) => Strict::Off,
+        None => Strict::Unset,
+        Some(true) => Strict::On,
+    };
+    let mut plan = Plan::for_tests(args, link, seed, strict).map_err(|error| bad_input(&error))?;
     plan.log_rules.ignore.extend_from_slice(&drive.log_ignore);
     plan.ask_consent(args).map_err(|(exit, error)| stopped(exit, &error))?;
     let backend = prepare(&mut plan, args.faults.is_some()).map_err(|(exit, error)| stopped(exit, &error))?;

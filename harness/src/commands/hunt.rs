@@ -44,11 +44,7 @@ pub(crate) fn command(args: &HuntArgs) -> ExitCode {
         (false, false) => Form::Summary,
     };
     let exit = summary::print(&results, &dir, form);
-    let exit = junit
-        .replace(&results.junit().unwrap_or_default())
-        .err()
-        .filter(|_| exit == Exit::Valid)
-        .unwrap_or(exit);
+    let exit = junit.replace(&results.junit().unwrap_or_default()).err().unwrap_or(exit);
     let is_cut_short = !results.finished && results.exit_code != exit_code::INVALID;
     if is_cut_short { Exit::Interrupted } else { exit }.into()
 }

@@ -364,6 +364,7 @@ impl Plan {
             stop_at: may_stop.then(|| args.stop_at.clone()),
             log_rules: LogRules {
                 fail: args.fail_on_log_errors,
+                doubt: true,
                 // A test may provoke an exception on purpose.
                 counts_caught: args.fail_on_log_errors && !args.is_driven,
                 ..log_rules(target.as_ref())

@@ -10,7 +10,7 @@ const maxTrials = 10_000
 
 // EachCall runs body without a fault, and then with each request and each answer of its [Trial.Block] lost.
 // The body sets up its data, calls Block once, and checks what must hold. It fails through its own t.
-// A driver that retries hides these faults from your code, so prefer [Storm.EachCallWith].
+// If none of these faults ends the block with an error, the others of [Storm.EachCallWith] follow.
 func (s *Storm) EachCall(body func(t *Trial)) {
 	s.T.Helper()
 	s.runTrials(nil, body)

@@ -26,6 +26,9 @@ func Keep() Option { return Args("--keep") }
 // Strict makes warnings about faults fail the test.
 func Strict() Option { return Args("--strict") }
 
+// NotStrict lets a test pass although nothing could notice its fault, as when it proves that a cache answers.
+func NotStrict() Option { return Args("--strict=false") }
+
 // LogIgnore allows the errors that contain one of these texts, if the server only logs them and survives.
 func LogIgnore(texts ...string) Option {
 	var args []string

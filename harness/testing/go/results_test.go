@@ -16,12 +16,9 @@ func TestCorrectTestsPassWithoutDataRaces(t *testing.T) {
 	expectText(t, output, "--- PASS: TestPassVerdict", "--- SKIP: TestPassSkip", "warning in TestPassWarning")
 }
 
-func TestAPassSaysWhatItTriedAndWarnsOnlyOfAbsorbedFaults(t *testing.T) {
-	output := newRunner(t, "TestPassEachCall|TestPassAbsorbed|TestPassAllFaults").expectExit(0)
-	expectText(t, output, "Stormglass in TestPassAllFaults: ", "warning in TestPassAbsorbed", `EachCallWith("all", body)`)
-	if strings.Count(output, "EachCallWith") != 1 {
-		t.Errorf("only the bare sweep that absorbs its faults needs the full form:\n%s", output)
-	}
+func TestAPassSaysWhatItTried(t *testing.T) {
+	output := newRunner(t, "TestPassEachCall|TestPassAllFaults").expectExit(0)
+	expectText(t, output, "Stormglass in TestPassEachCall: ", "Stormglass in TestPassAllFaults: ")
 }
 
 func TestAProgramThatIgnoresTheFaultsFailsTheTest(t *testing.T) {
@@ -69,6 +66,8 @@ func TestAFailureSaysWhy(t *testing.T) {
 		"TestNoBlock":        "tried nothing",
 		"TestHang":           "the trial did not end",
 		"TestStrict":         "pause",
+		"TestUnnoticed":      "nothing could notice",
+		"TestAbsorbed":       `EachCallWith("reset", body)`,
 		"TestNoTraffic":      "affected no connection",
 		"TestUnknownFlag":    "--colour-me",
 		"TestNoProgram":      "set STORMGLASS to its path",

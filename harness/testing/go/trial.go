@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-const fullForm = `EachCallWith("all", body)`
+// spelling has the code that a remedy quotes.
+var spelling = map[string]string{"succeeded": "t.Block(...) == nil", "resets_only": `EachCallWith("reset", body)`}
 
 var errTooOld = errors.New("this program cannot choose the faults of EachCallWith; upgrade the program to the version of this module")
 
@@ -116,7 +117,7 @@ func (t *Trial) Block(action func() error) error {
 }
 
 func (t *Trial) enter() error {
-	fields := request{"op": "block", "full_form": fullForm}
+	fields := request{"op": "block", "spelling": spelling}
 	if t.faults != nil {
 		fields["faults"] = *t.faults
 	}

@@ -17,7 +17,6 @@ use crate::running_test::RunningTest;
 
 /// This guards against a process that never says stop. Stormglass has a lower limit.
 const MAX_TRIALS: usize = 10_000;
-const FULL_FORM: &str = r#"each_call_with("all", body)"#;
 
 pub(crate) type Body = Arc<dyn Fn(&Trial) + Send + Sync>;
 
@@ -65,7 +64,8 @@ impl Trial {
 
     #[track_caller]
     fn enter(&self) {
-        let request = json!({"op": "block", "faults": self.faults, "full_form": FULL_FORM});
+        let spelling = json!({"succeeded": "trial.block(..).is_some()", "resets_only": r#"each_call_with("reset", body)"#});
+        let request = json!({"op": "block", "faults": self.faults, "spelling": spelling});
         let entered = or_fail(self.call(request));
         // An older program ignores the field, and would pass the test with fewer faults.
         assert!(

@@ -72,6 +72,11 @@ impl Options {
         self.args(["--strict"])
     }
 
+    /// Lets a test pass although nothing could notice its fault, as when it proves that a cache answers.
+    pub fn not_strict(self) -> Self {
+        self.args(["--strict=false"])
+    }
+
     /// Allows the errors that contain this text, if the server only logs them and survives. It can be repeated.
     pub fn log_ignore(self, text: &str) -> Self {
         self.args([format!("--log-ignore={text}")])

@@ -72,7 +72,7 @@ impl Storm {
     /// Runs `trial` without a fault, and then with each request and each answer of its [`Trial::block`] lost.
     ///
     /// Each run has its own thread, which is left behind if it hangs. So move the addresses into the closure.
-    /// A driver that retries hides these faults from your code, so prefer [`Storm::each_call_with`].
+    /// If none of these faults ends the block with an error, the others of [`Storm::each_call_with`] follow.
     #[track_caller]
     pub fn each_call(&self, trial: impl Fn(&Trial) + Send + Sync + 'static) {
         self.sweep(None, &(Arc::new(trial) as Body));

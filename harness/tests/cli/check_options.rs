@@ -278,10 +278,10 @@ fn live_a_run_records_its_initial_state_for_later_checks() {
 }
 
 #[test]
-fn a_flag_that_no_checker_uses_is_ignored_with_a_warning() {
+fn a_flag_that_no_checker_uses_is_ignored_with_a_warning_unless_it_states_a_guarantee() {
     let dir = TestDir::new();
     dir.file("h", &serial("write 1 1; read null 1"));
-    for flag in ["--prove", "--wfr-keys", "--negative-balances", "--max-k 2", "--anomalies G0"] {
+    for flag in ["--prove", "--wfr-keys", "--negative-balances"] {
         let name = flag.split(' ').next().unwrap();
         assert_output(
             check(&dir, &format!("h --model register {flag}")),
@@ -289,7 +289,9 @@ fn a_flag_that_no_checker_uses_is_ignored_with_a_warning() {
             &format!("warning: {name} does not"),
         );
     }
-    assert_output(check(&dir, "h --model register --opt cas=false"), 254, "--opt does not apply");
+    for flag in ["--opt cas=false", "--max-k 2", "--anomalies G0"] {
+        assert_output(check(&dir, &format!("h --model register {flag}")), 254, "does not apply");
+    }
     // The workload is stricter than the checker of the same name.
     dir.file("set", &serial("add 1 1; read null []; read null [1]"));
     check(&dir, "set -w set --prove").with_code(1);

@@ -22,8 +22,9 @@ class Handler(BaseHTTPRequestHandler):
         if self.path not in data: self.answer(404)
         elif mode == "forgets" or mode == "cuts" and reads % 3 == 0: self.answer(200)
         elif mode == "complains" and reads % 3 == 0: self.answer(200, b"error: no leader")
-        elif mode == "mixes" and reads % 10 == 0: self.answer(200, b'{"stored": true}')
-        elif mode == "mixes": self.answer(200, b'{"value": %s}' % data[self.path])
+        elif mode == "mixes" and reads % 10 == 0: self.answer(200, b"done")
+        elif mode == "reports" and reads % 10 == 0: self.answer(200, b'{"error": "busy"}')
+        elif mode in ("mixes", "reports"): self.answer(200, b'{"value": %s}' % data[self.path])
         else: self.answer(200, data[self.path] + b"\n")
     def do_PUT(self):
         value = self.rfile.read(int(self.headers["Content-Length"]))
@@ -119,16 +120,23 @@ fn live_an_error_text_is_a_client_mistake_unless_the_file_explains_it() {
 }
 
 #[test]
-fn live_an_answer_that_does_not_fit_is_a_warning_unless_the_file_explains_it() {
-    for (unknown, warns) in [("", true), (", unknown = '\"stored\" in text'", false)] {
-        let dir = TestDir::new();
-        let Some(ended) = run(&dir, "mixes", &format!(", value = 'json.value'{unknown}"), "") else { return };
-        let stdout = ended.without_violation().stdout;
-        assert_eq!(stdout.contains("to `read` had a status of success"), warns, "{stdout}");
-        let checkers = &dir.json("results.json")["checkers"];
-        assert_eq!(checkers["unfit-answers"]["details"]["warning"].to_string().contains("stored"), warns);
-        assert!(checkers["clients"].is_null(), "{stdout}");
-    }
+fn live_the_answer_to_another_request_leaves_no_verdict_unless_the_file_explains_it() {
+    let dir = TestDir::new();
+    let Some(ended) = run(&dir, "mixes", ", value = 'json.value'", "") else { return };
+    let _ = ended.with_code(2);
+    let failure = &dir.json("results.json")["failures"][0];
+    assert_eq!(failure["fingerprint"], "corrupt-answer: read");
+    assert!(failure["sentence"].to_string().contains("the answer to `write`"), "{failure}");
+    assert_no_accusation("mixes", r#", value = 'json.value', unknown = '"done" in text'"#, "");
+}
+
+#[test]
+fn live_an_error_with_a_status_of_success_is_only_a_warning() {
+    let dir = TestDir::new();
+    let Some(ended) = run(&dir, "reports", ", value = 'json.value'", "") else { return };
+    let stdout = ended.without_violation().stdout;
+    assert!(stdout.contains("to `read` had a status of success"), "{stdout}");
+    assert!(dir.json("results.json")["checkers"]["clients"].is_null(), "{stdout}");
 }
 
 #[test]

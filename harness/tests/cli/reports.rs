@@ -50,7 +50,7 @@ fn junit_of_check_agrees_with_the_exit_code() {
         ("bad.edn", 1, &["run again: ", "check bad.edn --model"][..]),
         ("good.edn", 0, &[]),
         ("absent.edn", 254, &["exit code: 254"]),
-        ("good.edn --out bad.edn/x", 254, &["cannot write"]),
+        ("good.edn --out bad.edn/x", 255, &["cannot write"]),
     ] {
         let _ = finish(command(&dir, &format!("check {args} --model cas-register --junit new/j.xml")))
             .with_code(code);
@@ -60,6 +60,35 @@ fn junit_of_check_agrees_with_the_exit_code() {
         let ended = finish(command(&dir, &format!("check good.edn --model cas-register --junit {path}")));
         assert!(ended.with_code(254).stderr.contains("choose another path"));
     }
+}
+
+#[test]
+fn a_result_that_cannot_be_written_is_a_failure_of_the_harness_but_a_closed_pipe_is_none() {
+    let dir = TestDir::new();
+    let read = "{:process 0 :type :invoke :f :read :value nil}\n{:process 0 :type :ok :f :read :value 2}\n";
+    dir.file("bad.edn", read);
+    for (args, usual_code) in [
+        ("check bad.edn --model cas-register --json", 1),
+        ("run raft-kv --backend simulated -f none -t 2s -r 100 --seed 1 --json", 0),
+        ("convert bad.edn --to jsonl", 0),
+        ("list", 0),
+        ("--help", 0),
+    ] {
+        let full = fs::File::options().write(true).open("/dev/full").unwrap();
+        let lost = command(&dir, args).stdout(full).output().unwrap();
+        let said = String::from_utf8_lossy(&lost.stderr);
+        assert_eq!(
+            (lost.status.code(), said.matches("cannot write").count()),
+            (Some(255), 1),
+            "{args}: {said}"
+        );
+
+        let (_, without_reader) = std::io::pipe().unwrap();
+        let unread = command(&dir, args).stdout(without_reader).output().unwrap();
+        assert_eq!(unread.status.code(), Some(usual_code), "{args}");
+    }
+    let ended = finish(command(&dir, "check bad.edn --model cas-register --report /dev/full")).with_code(255);
+    assert!(ended.stdout.contains("INVALID"), "{}", ended.stdout);
 }
 
 #[test]

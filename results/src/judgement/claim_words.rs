@@ -98,6 +98,7 @@ impl Topic {
         let statement = match self {
             Topic::Consistent => "consistency is unknown",
             Topic::Recovered => "recovery is unknown",
+            Topic::NoCrash => "a part of a server may have crashed",
             Topic::TestedEnough => "too little was tested",
             Topic::OtherSlots => "keys on other slots may be lost",
             Topic::Fault(class) => return format!("no {class} fault took effect"),

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::claim_words::Topic;
 use super::failure::Failure;
-use super::rules::{crashes, final_reads, room, unsettled, witness_keys};
+use super::rules::{crashes, final_reads, log_errors, replaced_clients, room, unsettled, witness_keys};
 use crate::evidence::claims::unseen::{self, Unseen};
 use crate::record::addresses::Addresses;
 use crate::record::check_results::{CheckerResult, HARNESS, SERVICE};
@@ -80,7 +80,8 @@ pub(crate) fn all(
     claims.extend(WitnessKeysEvent::of(log).map(|keys| other_slots(&keys, log, results)));
     claims.extend(older_data(log));
     claims.extend(reader_under_faults(log, results));
-    claims.push(recovered(results).doubted_by(bad_end.as_deref()));
+    let replaced = replaced_clients::check(log).map(|result| result.reason);
+    claims.push(recovered(results).doubted_by(bad_end.or(replaced).as_deref()));
     if results.recovery.recovered == Some(true) {
         claims.extend(unseen::all(history, log, plan).iter().take(MAX_UNSEEN).map(of_unseen));
     }
@@ -91,6 +92,11 @@ pub(crate) fn all(
     claims.extend(results.coverage.faults.iter().filter(|fault| fault.requested).map(of_fault));
     claims.push(tested(results));
     claims
+}
+
+/// A call that hangs cannot be told from one that is slow, so a run with such timeouts claims neither.
+pub(crate) fn of_timeouts(timeouts: &str) -> Claim {
+    Claim::new(Topic::Untested("whether requests hang".to_owned()), Status::NotClaimed, timeouts)
 }
 
 /// Returns the sentence of a valid run on what it does not claim.
@@ -148,7 +154,9 @@ fn bad_end(results: &RunResults, history: &History, log: &NemesisLog, plan: &Sto
 }
 
 fn consistent(results: &RunResults, plan: &StoredPlan) -> Claim {
-    let is_meant = |name: &str| !OF_TESTING.contains(&name) && ![LIMITS, crashes::NAME].contains(&name);
+    let is_of_crash =
+        |name: &str| name == crashes::NAME || name == log_errors::NAME && log_errors::doubts(results);
+    let is_meant = |name: &str| !OF_TESTING.contains(&name) && name != LIMITS && !is_of_crash(name);
     let claim = |status, evidence: &str| Claim::new(Topic::Consistent, status, evidence);
     match worst(results, is_meant) {
         Some((checker, result)) if result.verdict == Verdict::Invalid => {
@@ -277,6 +285,9 @@ fn no_crash(results: &RunResults, history: &History, log: &NemesisLog) -> Claim 
             let is_mistake = first.is_some_and(|it| matches!(it.cause(history), CrashCause::Mistake(_)));
             let topic = if is_mistake { Topic::Protocol } else { Topic::NoCrash };
             Claim::new(topic, Status::Broken, failure.as_ref().map_or(&result.reason, |it| &it.sentence))
+        }
+        None if log_errors::doubts(results) => {
+            Claim::new(Topic::NoCrash, Status::NotShown, log_errors::DOUBT)
         }
         None => Claim::new(Topic::NoCrash, Status::Shown, "no process exited without an excuse"),
     }

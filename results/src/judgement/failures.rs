@@ -86,7 +86,7 @@ pub(crate) fn attached(results: &RunResults) -> Vec<Failure> {
     results.checkers.0.iter().flat_map(|(_, result)| Failure::attached(result)).collect()
 }
 
-/// Returns whether the run passes, although a server has logged an error.
+/// Returns whether the run passes although a server has logged an error, as it did before version 0.8.
 pub(crate) fn passes_with_log_error(results: &RunResults) -> bool {
     results.exit_code == exit_code::VALID && !attached(results).is_empty()
 }

@@ -16,8 +16,8 @@ use super::rules::room::{self, Room};
 use super::rules::{
     assertions, availability, broken_rules, capped_list, corrupt_answers, crashes, diverged_members,
     early_end, fault_effect, final_reads, incomplete, interference, invariants, late_data, limits,
-    log_errors, old_data, recovery, replicas, stranded_jobs, timeouts, unfinished, unfit_answers,
-    unobserved_sync, unsettled, user_tests, witness_keys,
+    log_errors, old_data, recovery, replaced_clients, replicas, stranded_jobs, timeouts, unfinished,
+    unfit_answers, unobserved_sync, unreadable_lines, unsettled, user_tests, witness_keys,
 };
 use crate::record::check_results::{CheckerResult, CheckerResults, HARNESS, SERVICE};
 use crate::record::coverage::Coverage;
@@ -118,7 +118,8 @@ fn add_violations(record: &Record<'_>, plan: &StoredPlan, checked: &mut CheckerR
     let Record { history, log, .. } = *record;
     let operations = record.before_loss.unwrap_or(history);
     // Listed first, because client errors explain why other checkers had too little to check.
-    checked.0.splice(0..0, corrupt_answers::check(operations).map(entry(corrupt_answers::NAME)));
+    let of_clients = corrupt_answers::check(operations).or_else(|| unreadable_lines::check(operations, log));
+    checked.0.splice(0..0, of_clients.map(entry(corrupt_answers::NAME)));
     if record.before_loss.is_none() {
         checked.0.extend(replicas::check(history, log).map(entry(replicas::NAME)));
     }
@@ -157,7 +158,8 @@ fn untested(record: &Record<'_>, plan: &StoredPlan, coverage: &mut Coverage) -> 
     }
     if is_complete {
         // The harmless reason comes last, so that it hides no other.
-        let omitted = unsettled::check(log)
+        let omitted = replaced_clients::check(log)
+            .or_else(|| unsettled::check(log))
             .or_else(|| final_reads::check(history, log, plan))
             .or_else(|| fault_effect::check(log, plan));
         found.extend(omitted.map(entry(RUN)));

@@ -61,7 +61,7 @@ impl FailureKind {
         Self::ALL.iter().copied().find(|kind| kind.name() == name).unwrap_or(Self::Anomaly)
     }
 
-    /// Returns the exit code of `explore` and `confirm`. It is also that of a run, except for an error in a log.
+    /// Returns the exit code of a run with this failure, and of `explore` and `confirm`.
     pub const fn exit_code(self) -> u8 {
         match self {
             Self::Anomaly | Self::BrokenInvariant | Self::Assertion => exit_code::INVALID,

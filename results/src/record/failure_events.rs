@@ -29,6 +29,14 @@ impl Payload for BrokenInvariantEvent {
     const NAME: &'static str = WarningEvent::NAME;
 }
 
+/// The extra client, which keeps its library object through the faults, was not served again, and a new one was.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct BrokenWitnessEvent {}
+
+impl Payload for BrokenWitnessEvent {
+    const NAME: &'static str = "broken-client";
+}
+
 /// Several nodes claimed to be primary when the wait for the cluster to settle ended.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct SeveralPrimariesEvent {

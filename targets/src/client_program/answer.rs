@@ -4,6 +4,17 @@ use checkers::Value;
 use model::error_code::{as_status, code_in};
 use serde::Deserialize;
 
+/// How the errors begin of a line that is no answer, and of an answer to no open request.
+pub(super) const INVALID: &str = "the client sent an invalid answer";
+pub(super) const MISPLACED: &str = "the client's answer";
+/// The code that the history has for both. The judgement reads it.
+const UNREADABLE: &str = "unreadable-line";
+
+/// Returns the code for the reason why a conversation has ended.
+pub(super) fn code_of(reason: &str) -> Option<String> {
+    (reason.starts_with(INVALID) || reason.starts_with(MISPLACED)).then(|| UNREADABLE.to_owned())
+}
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Answer {

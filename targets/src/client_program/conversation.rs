@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use workloads::Op;
 use workloads::lock::{STALL_MS, duration_ms};
 
-use super::answer::{Answer, Kind};
+use super::answer::{Answer, INVALID, Kind, MISPLACED};
 use super::broken_rule::BrokenRule;
 use super::greeting::{Greeting, Secrets};
 use super::handle::{Cause, ProgramHandle};
@@ -323,11 +323,10 @@ async fn read_stdout(
 fn parse_answer(line: &[u8], id: Option<u64>, secrets: &Secrets) -> Result<Answer, String> {
     let shown =
         || secrets.mask(&String::from_utf8_lossy(line)).trim_end().chars().take(200).collect::<String>();
-    let answer: Answer = serde_json::from_slice(line).map_err(|error| {
-        format!("the client sent an invalid answer `{}`: {}", shown(), secrets.mask(&error.to_string()))
-    })?;
+    let answer: Answer = serde_json::from_slice(line)
+        .map_err(|error| format!("{INVALID} `{}`: {}", shown(), secrets.mask(&error.to_string())))?;
     if let Some(id) = id.filter(|id| *id != answer.id) {
-        return Err(format!("the client's answer `{}` has the wrong id; expected {id}", shown()));
+        return Err(format!("{MISPLACED} `{}` has the wrong id; expected {id}", shown()));
     }
     Ok(Answer { error: answer.error.map(|error| secrets.mask_value(error)), ..answer })
 }

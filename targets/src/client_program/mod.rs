@@ -290,7 +290,7 @@ impl ExternalClient {
             }
             Err(reason) => {
                 sleep(RESTART_PAUSE).await;
-                Err(ClientError::unsent(reason))
+                Err(ClientError { code: answer::code_of(&reason), ..ClientError::unsent(reason) })
             }
         }
     }
@@ -417,7 +417,8 @@ impl Perform for ExternalClient {
                 let was_killed =
                     matches!(running, Some(Running::Alone(process)) if process.handle.was_killed());
                 let cause = if was_killed { ErrorCause::ClientDown } else { ErrorCause::Unserved };
-                return Outcome::Info(cause.error(reason));
+                let code = answer::code_of(&reason);
+                return Outcome::Info(model::answer::OpError { code, ..cause.error(reason) });
             }
         };
         self.has_state = self.has_state || (Request::of(op).is_none() && workloads::Action::of(op).is_none());

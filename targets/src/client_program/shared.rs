@@ -15,7 +15,7 @@ use serving::internal::child::escape_separators;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
-use super::answer::Answer;
+use super::answer::{Answer, MISPLACED};
 use super::offer::Offer;
 
 /// How many operation timeouts a client may take to answer `goodbye`. Until then, its connection may
@@ -115,7 +115,7 @@ impl State {
         if let Some(waiter) = self.waiting.remove(&id) {
             let _ = waiter.reply.send(Ok(answer));
         } else if self.leaving.remove(&id).is_none() && !self.abandoned.remove(&id) {
-            return Err(format!("the client's answer has the wrong id; no request with the id {id} is open"));
+            return Err(format!("{MISPLACED} has the wrong id; no request with the id {id} is open"));
         }
         Ok(())
     }

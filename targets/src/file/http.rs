@@ -12,8 +12,9 @@ use workloads::internal::{Field, FileError, Outcome, Perform};
 use workloads::{Capability, Client, Op};
 
 use super::request::render::{Kept, Renderer};
-use super::request::reply::{ACCEPTED, Meaning};
+use super::request::reply::{ACCEPTED, Meaning, Reply};
 use super::request::sender::{Answered, SendError, Sender, Surroundings};
+use super::request::shapes::{Likeness, Shapes};
 use super::request::{Purpose, Request as Rule, Way};
 use super::template::{NoValue, Scope, Templates};
 use crate::client_program::Programs;
@@ -36,6 +37,7 @@ pub struct Rules {
     /// The numbers of changes that all clients have begun and ended.
     begun: AtomicU64,
     ended: AtomicU64,
+    shapes: Shapes,
 }
 
 /// A change that is under way, also until its timeout.
@@ -78,6 +80,7 @@ impl Rules {
             elements: read("elements")?,
             begun: AtomicU64::new(0),
             ended: AtomicU64::new(0),
+            shapes: Shapes::default(),
         })
     }
 
@@ -98,6 +101,24 @@ impl Rules {
             Request::Elements => self.elements.as_ref(),
             _ => None,
         }
+    }
+
+    /// Turns the error of an answer that does not fit its request into a mistake, if it seems meant for another one.
+    fn note_mix_up(&self, request: Request<'_>, reply: &Reply, error: ClientError) -> ClientError {
+        if error.code.as_deref() != Some(model::answer::UNFIT) {
+            return error;
+        }
+        let other = match self.shapes.likeness(name_of(request), reply) {
+            Some(Likeness::Answer(name)) => format!("`{name}`"),
+            Some(Likeness::Confirmation) if request.is_read_only() => "a change".to_owned(),
+            Some(Likeness::Confirmation) | None => return error,
+        };
+        ClientError::unanswered(format!(
+            "{MISTAKE}`{}` got what looks like the answer to {other}: {}; if the server may answer so, describe \
+             that in the target file with `unknown` or `| default(none)`",
+            name_of(request),
+            error.reason
+        ))
     }
 
     /// Returns a request that stores `value`, and one that shows it.
@@ -135,6 +156,17 @@ impl Rules {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns the name of its rule.
+fn name_of(request: Request<'_>) -> &'static str {
+    match request {
+        Request::Read { .. } => "read",
+        Request::Write { .. } => "write",
+        Request::CompareAndSet { .. } => "cas",
+        Request::Add { .. } => "add",
+        _ => "elements",
     }
 }
 
@@ -228,13 +260,23 @@ impl HttpConnection {
     async fn ask(&mut self, rule: &Rule, request: Request<'_>) -> Result<(Value, usize), ClientError> {
         let scope = with_variables(request, &self.sender.around.scope);
         let answered = self.sender.send(rule, &scope, &mut Kept::default()).await;
+        let unfit = self.sender.unfit.take();
         let Surroundings { session, templates, .. } = &self.sender.around;
         let found = match answered {
             Ok(it) if it.is_early && matches!(request, Request::CompareAndSet { .. }) => {
                 Err(ClientError::cas_mismatch())
             }
-            Ok(it) => interpret(rule, &it, templates).map(|value| (value, it.reply.pages)),
-            Err(SendError::Client(error)) => Err(error),
+            Ok(answered) => match interpret(rule, &answered, templates) {
+                Ok(value) => {
+                    self.rules.shapes.note(name_of(request), &answered.reply);
+                    Ok((value, answered.reply.pages))
+                }
+                Err(error) => Err(self.rules.note_mix_up(request, &answered.reply, error)),
+            },
+            Err(SendError::Client(error)) => Err(match &unfit {
+                Some(reply) => self.rules.note_mix_up(request, reply, error),
+                None => error,
+            }),
             Err(SendError::Mistake(problem)) => Err(ClientError::unanswered(format!("{MISTAKE}{problem}"))),
         };
         found.map_err(|error| ClientError { reason: session.mask(error.reason), ..error })

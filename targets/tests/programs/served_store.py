@@ -39,6 +39,7 @@ def forward():
         try:
             if request["f"] == "hello":
                 address = request["value"]["address"].split(":")
+                answer["value"] = {"reconnects": False}
             else:
                 server = server or socket.create_connection(address).makefile("rw")
                 print(json.dumps([request["f"], request["value"]]), file=server, flush=True)

@@ -142,8 +142,7 @@ pub(super) fn choose(args: &CheckArgs, stored: &Json, is_exported: bool) -> Resu
     for flag in flags::given(args).iter().filter(|flag| !choice.uses(flag)) {
         let purpose = flag.group.purpose();
         let text = format!("{} does not apply to this check of the {name}; it is for {purpose}", flag.name);
-        // The other flags were accepted with any checker in 0.1.0, so scripts may still pass them.
-        if flag.group == Group::Workload {
+        if flag.group.states_guarantee() {
             return Err(PlanError::Bad(text));
         }
         ignored.push(text);

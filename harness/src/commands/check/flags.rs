@@ -1,4 +1,5 @@
-//! The checker-specific flags of `check`. A flag that no selected checker uses gets a warning.
+//! The checker-specific flags of `check`. A flag that no selected checker uses is refused if it states a guarantee,
+//! and gets a warning otherwise.
 
 use crate::commands::cli::CheckArgs;
 
@@ -18,6 +19,11 @@ pub(super) enum Group {
 }
 
 impl Group {
+    /// Returns whether a check without these flags could pass what they forbid.
+    pub(super) fn states_guarantee(self) -> bool {
+        matches!(self, Group::Consistency | Group::Anomalies | Group::Staleness | Group::Workload)
+    }
+
     /// Describes what the flags apply to, for messages.
     pub(super) fn purpose(self) -> &'static str {
         match self {

@@ -9,7 +9,7 @@ use checkers::History;
 use checkers::formats::Format;
 use checkers::initial::Initial;
 use machines::exit::Exit;
-use machines::output::{self, print_error};
+use machines::output;
 use results::compose::RunError;
 use results::internal::StoredPlan;
 use results::nemesis::NemesisLog;
@@ -248,7 +248,7 @@ impl Subject {
     }
 }
 
-/// Prints the verdict even if a requested file was not written. That error replaces only the exit code 0.
+/// Prints the verdict even if a requested file was not written.
 fn print_outcome(
     args: &CheckArgs,
     results: &RunResults,
@@ -260,9 +260,9 @@ fn print_outcome(
     print_results(results, overview, report.as_deref(), Some(&args.path.to_string_lossy()), args.json);
     if let Err(error) = written {
         if results.exit_code == Exit::Valid.code() {
-            return junit.error(Exit::BadInput, &error);
+            return junit.error(Exit::HarnessFailure, &error);
         }
-        print_error(Exit::BadInput, &error);
+        output::lose_result(&error);
     }
     junit.verdict(results, overview, None, None)
 }

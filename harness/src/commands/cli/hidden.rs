@@ -135,9 +135,10 @@ pub(crate) struct DriveArgs {
     /// Keep the run and its report even if nothing has failed
     #[arg(long, help_heading = "Output")]
     pub(crate) keep: bool,
-    /// Fail a test whose fault nothing could notice, or has no place
-    #[arg(long, help_heading = "Tests", overrides_with = "strict")]
-    pub(crate) strict: bool,
+    /// Also fail a test whose fault has no place; `false` passes one whose fault nothing could notice
+    #[arg(long, value_name = "BOOL", help_heading = "Tests", overrides_with = "strict")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) strict: Option<bool>,
     /// Allow a logged error that has this text (repeatable)
     #[arg(long, value_name = "TEXT", help_heading = "Tests", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) log_ignore: Vec<String>,

@@ -152,7 +152,7 @@ fn add(hunter: &mut Hunter<'_>, drawn: &Drawn, sample: &Sample, mut finding: Fin
         hunter.display.say(&format!("{:6.1}s  found {fingerprint}{remark}", finding.seconds));
     }
     if let Err(error) = kept {
-        hunter.display.say(&format!("warning: cannot keep the files of this finding: {error}"));
+        machines::output::lose_result(&format_args!("cannot keep the files of this finding: {error}"));
     }
     hunter.show(true)
 }

@@ -36,7 +36,10 @@ impl JunitFile {
         let Some(path) = path else { return Ok(junit) };
         // The file's name is known even if the arguments are invalid, and differs between the runs of a job.
         junit.name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        junit.file = Some((path.to_owned(), open_directory(path).map_err(|error| unwritable(path, &error))?));
+        junit.file = Some((
+            path.to_owned(),
+            open_directory(path).map_err(|error| unwritable(Exit::BadInput, path, &error))?,
+        ));
         let reason = "Stormglass ended without a result: it was killed or ran out of memory.";
         junit.write(SuiteRun::failed(0, reason.to_owned()), None, &[])?;
         Ok(junit)
@@ -65,13 +68,10 @@ impl JunitFile {
         self.finish(run, promise(results).as_deref(), &overview.judgement().failures)
     }
 
-    /// If the file cannot be replaced, it keeps its first error, so the exit code must not be 0.
+    /// If the file cannot be replaced, it keeps its first error.
     fn finish(&self, run: SuiteRun, promise: Option<&str>, failures: &[Failure]) -> Exit {
         let verdict = exit::with_code(run.exit_code);
-        match self.write(run, promise, failures) {
-            Err(exit) if verdict == Exit::Valid => exit,
-            _ => verdict,
-        }
+        self.write(run, promise, failures).err().unwrap_or(verdict)
     }
 
     fn write(&self, mut run: SuiteRun, promise: Option<&str>, failures: &[Failure]) -> Result<(), Exit> {
@@ -83,7 +83,7 @@ impl JunitFile {
         }
         self.replace(
             &run.junit_with(self.class, &self.name, promise, failures)
-                .map_err(|error| unwritable(path, &error))?,
+                .map_err(|error| unwritable(Exit::HarnessFailure, path, &error))?,
         )
     }
 
@@ -92,7 +92,7 @@ impl JunitFile {
         let Some((path, dir)) = &self.file else { return Ok(()) };
         let dir = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));
         write_atomic(&dir, &path.file_name().unwrap_or_default().to_string_lossy(), xml.as_bytes())
-            .map_err(|error| unwritable(path, &error))
+            .map_err(|error| unwritable(Exit::HarnessFailure, path, &error))
     }
 }
 
@@ -126,9 +126,9 @@ fn open_directory(path: &Path) -> io::Result<File> {
     File::open(dir)
 }
 
-fn unwritable(path: &Path, error: &dyn Display) -> Exit {
+fn unwritable(exit: Exit, path: &Path, error: &dyn Display) -> Exit {
     print_error(
-        Exit::BadInput,
+        exit,
         &format_args!("cannot write the JUnit report {}: {error}; choose another path", path.display()),
     )
 }

@@ -104,11 +104,12 @@ pub(crate) fn finish(code: u8) {
 #[cold]
 fn exit_if_guarded() {
     if let Some(Fallback { output, code, .. }) = &*fallback() {
-        // SAFETY: the pointer and length are those of a live string. Neither call allocates or takes a lock.
-        unsafe {
-            libc::write(libc::STDOUT_FILENO, output.as_ptr().cast(), output.len());
-            libc::_exit(i32::from(*code));
-        }
+        // SAFETY: the pointer and length are those of a live string. The call neither allocates nor takes a lock.
+        let written = unsafe { libc::write(libc::STDOUT_FILENO, output.as_ptr().cast(), output.len()) };
+        let is_lost = written < 0 && nix::errno::Errno::last() != nix::errno::Errno::EPIPE;
+        let code = if is_lost { Exit::HarnessFailure.code() } else { *code };
+        // SAFETY: it only ends the process.
+        unsafe { libc::_exit(i32::from(code)) }
     }
 }
 

@@ -145,10 +145,12 @@ impl TextFile {
         exposition.add_last_run(&test, result.unwrap_or(self.previous));
         let dir = PathBuf::from(format!("/proc/self/fd/{}", self.dir.as_raw_fd()));
         let path = dir.join(self.path.file_name().unwrap_or_default());
-        if let Err(error) = replace(&path, exposition.render().as_bytes()) {
-            self.warning.call_once(|| {
-                output::err(format_args!("warning: cannot write {}: {}", self.path.display(), error.kind()));
-            });
+        let Err(error) = replace(&path, exposition.render().as_bytes()) else { return };
+        let problem = format!("cannot write {}: {}", self.path.display(), error.kind());
+        if result.is_some() {
+            output::lose_result(&problem);
+        } else {
+            self.warning.call_once(|| output::err(format_args!("warning: {problem}")));
         }
     }
 }

@@ -305,7 +305,7 @@ fn handle_write_error(dir: &RunDir, results: RunResults, error: &AnyError) -> Re
     if results.exit_code != Exit::Invalid.code() {
         return Err(format!("{failure}\nthe verdict was {}: {}", results.outcome(), results.reason).into());
     }
-    output::err(format_args!("error: {failure}"));
+    output::lose_result(&failure);
     let RunResults { reason, checkers, coverage, recovery, .. } =
         RunResults::new(results.checkers, results.coverage, results.recovery, &RunError::Failed(failure));
     Ok(RunResults { reason, checkers, coverage, recovery, ..results })

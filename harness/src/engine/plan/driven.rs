@@ -38,12 +38,20 @@ const NOMINAL_LENGTH: u64 = 10_000;
 /// In ms: how long a partition without a length keeps flapping.
 const FLAPPING_LENGTH: u64 = 600_000;
 
+/// Which doubts about a fault fail its test.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Strict {
+    Off,
+    /// Only that nothing could notice the fault.
+    Unset,
+    On,
+}
+
 pub(crate) struct Driven {
     pub(crate) link: Arc<TestLink>,
     /// The number that the tests have among the clients.
     pub(crate) client: u32,
-    /// Whether a warning about a fault fails its test.
-    pub(crate) is_strict: bool,
+    pub(crate) strict: Strict,
     outside: Arc<OutsideClient>,
     args: RunArgs,
 }
@@ -137,7 +145,7 @@ impl Plan {
         typed: &RunArgs,
         link: &Arc<TestLink>,
         seed: u64,
-        is_strict: bool,
+        strict: Strict,
     ) -> Result<Self, PlanError> {
         let args = for_tests(typed)?;
         let target = match Mix::of(&typed.target) {
@@ -174,7 +182,7 @@ impl Plan {
         plan.driven = Some(Arc::new(Driven {
             link: Arc::clone(link),
             client,
-            is_strict,
+            strict,
             outside: Arc::new(outside),
             args,
         }));

@@ -510,10 +510,8 @@ impl Phases<'_> {
         if recovered && can_log_in_again && unhealed.lost.is_empty() {
             run.log_in_again(&mut load).await?;
         }
-        if let Some(witness) = witness.filter(|_| !self.interrupt.is_raised())
-            && let Some(warning) = witness.warning().await
-        {
-            self.progress.warn(self.recorder, warning);
+        if let Some(witness) = witness {
+            witness.conclude(self.recorder, self.interrupt).await;
         }
         if !self.interrupt.is_raised() {
             let is_healthy = recovered && !self.has_broken_part() && unhealed.lost.is_empty();

@@ -1,12 +1,14 @@
 //! Watches one library object through all faults, for a client program that does not say whether it reconnects.
 //!
 //! The run replaces such a program's clients after an error, which hides an object that stays broken. The witness is
-//! one more client. It only reads, and is not in the history, so it changes no verdict.
+//! one more client. It only reads, and is not in the history. If it alone stays broken, the run is `unknown`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::Process;
+use machines::interrupt::Interrupt;
+use results::internal::BrokenWitnessEvent;
 use targets::clients::external::Programs;
 use targets::internal::WITNESS;
 use tokio::sync::{Notify, oneshot};
@@ -17,19 +19,17 @@ use workloads::{Capability, Client, Op};
 
 use crate::engine::load::OpenClient;
 use crate::engine::plan::Plan;
+use crate::faults::runner::record_event;
+use crate::recorder::Recorder;
 
 /// The least time between two reads during the load.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// At the end, the object gets this long and this many tries.
+/// When the old object is compared with a new one, each gets this long and this many tries.
 const PATIENCE: Duration = Duration::from_secs(3);
 const TRIES: u32 = 3;
 /// The program or the system may still be starting.
 const FIRST_TRIES: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-const WARNING: &str = "a client that kept its library object through the faults stayed broken, and only new clients \
-                       were served; declare `reconnects` in the client: true to test the library, or false if the \
-                       application replaces the object";
 
 pub(super) struct Witness {
     recovered: Option<oneshot::Sender<()>>,
@@ -42,6 +42,8 @@ struct Reader {
     programs: Arc<Programs>,
     read: Op,
     op_timeout: Duration,
+    /// How long a library may back off.
+    recovery_limit: Duration,
 }
 
 impl Witness {
@@ -63,7 +65,13 @@ impl Witness {
         }
         let mut reads = plan.workload.operations().into_iter().filter(|it| it.read_only);
         let read = reads.find(|it| programs.lists(it.name()) || !it.optional)?.example;
-        let reader = Reader { opener, programs: Arc::clone(programs), read, op_timeout: plan.op_timeout };
+        let reader = Reader {
+            opener,
+            programs: Arc::clone(programs),
+            read,
+            op_timeout: plan.op_timeout,
+            recovery_limit: plan.recovery_limit,
+        };
         let (recovered, recovery) = oneshot::channel();
         let mut task = JoinSet::new();
         task.spawn_local(async move { reader.watch(&failures, recovery).await.unwrap_or(false) });
@@ -78,11 +86,20 @@ impl Witness {
         }
     }
 
-    pub(super) async fn warning(mut self) -> Option<&'static str> {
+    /// Waits for the last reads, and records it if the object stayed broken.
+    pub(super) async fn conclude(mut self, recorder: &Recorder, interrupt: &Interrupt) {
         if self.recovered.is_some() {
-            return None;
+            return;
         }
-        self.task.join_next().await?.ok()?.then_some(WARNING)
+        tokio::select! {
+            biased;
+            () = interrupt.raised() => {}
+            ended = self.task.join_next() => {
+                if matches!(ended, Some(Ok(true))) {
+                    record_event(recorder, &BrokenWitnessEvent {});
+                }
+            }
+        }
     }
 }
 
@@ -114,11 +131,15 @@ impl Reader {
             recovered = &mut recovery => recovered.ok()?,
             () = during_load => {}
         }
-        if !was_served || !has_seen_failure || self.is_served_soon(&mut old).await {
+        if !was_served || !has_seen_failure || self.is_served_within(self.recovery_limit, &mut old).await {
             return Some(false);
         }
         let mut new = self.open().await?;
-        Some(self.is_served_soon(&mut new).await)
+        // Their server may have returned only now.
+        Some(
+            self.is_served_within(PATIENCE, &mut new).await
+                && !self.is_served_within(PATIENCE, &mut old).await,
+        )
     }
 
     async fn open(&self) -> Option<Box<dyn Client>> {
@@ -130,8 +151,8 @@ impl Reader {
         matches!(timeout(self.op_timeout, client.invoke_with_cause(&self.read)).await, Ok(Outcome::Ok(_)))
     }
 
-    async fn is_served_soon(&self, client: &mut Box<dyn Client>) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+    async fn is_served_within(&self, limit: Duration, client: &mut Box<dyn Client>) -> bool {
+        let deadline = Instant::now() + limit;
         let mut tries = 0;
         while tries < TRIES || Instant::now() < deadline {
             if self.is_served(client).await {

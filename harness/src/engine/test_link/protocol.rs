@@ -33,10 +33,10 @@ pub(crate) enum Operation {
     },
     Recover,
     Block {
-        /// Without it, the calls get only resets.
+        /// Without it, the calls get resets, and the other faults only if no reset ends the block.
         faults: Option<String>,
-        /// How a test asks this library for all faults.
-        full_form: Option<String>,
+        #[serde(default)]
+        spelling: Spelling,
     },
     Leave {
         error: Option<String>,
@@ -55,6 +55,22 @@ pub(crate) enum Operation {
         expected: Option<Vec<usize>>,
     },
     Stop,
+}
+
+/// The code of a library that a remedy quotes.
+#[derive(Debug, Deserialize)]
+#[serde(default)]
+pub(crate) struct Spelling {
+    /// The condition that a block has succeeded.
+    pub(crate) succeeded: String,
+    /// How a test asks for resets alone.
+    pub(crate) resets_only: String,
+}
+
+impl Default for Spelling {
+    fn default() -> Self {
+        Spelling { succeeded: "block.succeeded".to_owned(), resets_only: r#"faults="reset""#.to_owned() }
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -245,7 +245,10 @@ impl FaultRunner {
         self.heal_files(&step, &fault, &mut healing).await;
         if let Some(connections) = self.own_connections.as_ref().filter(|_| self.outside_client.is_some()) {
             let has_met_test = connections.end_extension(step.id, &mut healing).await;
-            self.watchers.note(step.id, |state| state.has_met_test = has_met_test);
+            self.watchers.note(step.id, |state| {
+                state.has_met_test = has_met_test;
+                state.has_met_nothing = !healing.evidence[NO_EFFECT].is_null();
+            });
         }
         if let Some(connections) = &self.own_connections {
             connections.reopen().await;

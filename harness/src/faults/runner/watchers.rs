@@ -16,6 +16,8 @@ pub(crate) struct StepState {
     pub(crate) nodes: Vec<String>,
     /// Whether a fault on links has also affected a connection of the tests.
     pub(crate) has_met_test: bool,
+    /// Whether its healing has shown that it affected nothing, as a cut without any packet does.
+    pub(crate) has_met_nothing: bool,
     /// The connections that its variation has reset after the first one.
     pub(crate) further_resets: u64,
     pub(crate) problem: Option<Problem>,

@@ -8,7 +8,7 @@ test("calls answer, and bad input is refused with its reason", async (t) => {
   project.tests(`
     let storm;
     test("calls", async (t) => {
-      storm = await stormglass(t, "redis");
+      storm = await stormglass(t, "redis", { strict: false });
       const [address, url, endpoint] = await Promise.all([storm.address(), storm.url(), storm.endpoint("n1")]);
       equal([address, url], ["127.0.0.1:" + endpoint.port, endpoint.url]);
       const pause = await storm.inject("pause");

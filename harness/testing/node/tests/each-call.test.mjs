@@ -8,11 +8,11 @@ const BANK = `
   const send = async (request) => (await ask(storm, request)) || Promise.reject(new Error("connection lost"));
   const balance = async (name) => Number((await send("INCRBY " + name + " 0")).slice(1));
   const halves = () => send("DECRBY a 30").then(() => send("INCRBY b 30"));
-  const check = (transfer) => storm.eachCall(async (block) => {
+  const check = (transfer, options) => storm.eachCall(async (block) => {
     await send("MSET a 100 b 0");
     await block(transfer);
     equal((await balance("a")) + (await balance("b")), 100);
-  });`;
+  }, options);`;
 
 /** Each test's name begins with its right result. */
 async function check(project) {
@@ -35,7 +35,6 @@ for (const runner of RUNNERS) {
     await check(project);
     assert.match(project.text["failed half"], /70.*STORMGLASS_CALL='after:/s);
     assert.match(project.output, /Stormglass in "passed atomic": \S/);
-    assert.doesNotMatch(project.output, /warning in "passed atomic".*eachCall/);
   });
 
   test(`${runner.name}: an uncaught error fails its trial`, async (t) => {
@@ -51,7 +50,7 @@ for (const runner of RUNNERS) {
         if (!block.succeeded) setTimeout(raise, 5);
       }));
       test("failed at first", () => check(() => new Promise(() => setTimeout(raise))));
-      test("passed", () => check(onLoss(() => {})));`);
+      test("passed", () => check(onLoss(() => {}), { faults: "reset" }));`);
     await check(project);
     for (const name of ["exception", "rejection", "callback", "late"]) {
       assert.match(project.text[`failed ${name}`], /would have crashed with an un.*no listener.*failed at 2 of 2 points.*STORMGLASS_CALL='/s);
@@ -98,12 +97,12 @@ for (const runner of RUNNERS) {
     await check(project);
   });
 
-  test(`${runner.name}: a fault that nothing could notice is a warning, unless the test is strict`, async (t) => {
+  test(`${runner.name}: a fault that nothing could notice fails, unless `strict` is off`, async (t) => {
     const project = new Project(t, runner);
     project.tests(`
-      for (const strict of [false, true]) describe("idle", () => {
+      for (const strict of [false, true, undefined]) describe("idle", () => {
         const storm = useStormglass("redis", { strict, logIgnore: ["-a text"] });
-        test(strict ? "failed" : "passed", () => storm.fault("pause", () => {}));
+        test((strict === false ? "passed " : "failed ") + strict, () => storm.fault("pause", () => {}));
       });`);
     await check(project);
     assert.match(project.output, /Stormglass warning.*pause/);
@@ -122,7 +121,7 @@ test("an uncaught error fails only its own of two concurrent tests", async (t) =
           if (name === "failed") setTimeout(() => { announce("thrown", true); throw new Error("no listener"); });
           await awaitFile("thrown");
           await block(() => ask(storm, "SET c 1"));
-        });
+        }, { faults: "reset" });
       });
     });`);
   await check(project);

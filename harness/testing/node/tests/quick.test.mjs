@@ -26,7 +26,7 @@ for (const runner of RUNNERS) {
   });
 }
 
-test("only the full form of eachCall finds the loss that a retry hides", async (t) => {
+test("eachCall finds the loss that a retry hides from resets", async (t) => {
   const project = new Project(t, NODE);
   project.tests(`
     const storm = useStormglass("redis", { shared: true, strict: true });
@@ -40,10 +40,11 @@ test("only the full form of eachCall finds the loss that a retry hides", async (
     };
     const faults = ["all", "late=100ms"];
     test("bare", () => storm.eachCall(move("DEL a", "SET b 1")));
+    test("resets", () => storm.eachCall(move("DEL a", "SET b 1"), { faults: "reset" }));
     test("full", () => storm.eachCall(move("DEL a", "SET b 1"), { faults }));
     test("correct", () => storm.eachCall(move("SET b 1", "DEL a"), { faults }));`);
-  assert.deepEqual(await project.run(), { bare: "passed", full: "failed", correct: "passed" });
-  assert.match(project.output, /warning in "bare": .*eachCall\(body, \{ faults: "all" \}\)/);
+  assert.deepEqual(await project.run(), { bare: "failed", resets: "passed", full: "failed", correct: "passed" });
+  includes(project.text.bare, 'eachCall(body, { faults: "reset" })');
   includes(project.text.full, "the block ended with gave up");
 });
 

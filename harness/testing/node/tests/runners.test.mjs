@@ -49,7 +49,7 @@ for (const runner of RUNNERS) {
     test(`${runner.name}: parallel ${kind} have their own servers`, async (t) => {
       const project = new Project(t, runner);
       const source = (own, other) => `
-        const storm = useStormglass("redis");
+        const storm = useStormglass("redis", { strict: false });
         afterEach(async () => equal(await ask(storm), "+PONG"));
         test("${own}", async () => {
           equal(await ask(storm, "INCR visits"), ":1");

@@ -17,6 +17,7 @@ __tracebackhide__ = True
 
 MAX_ERROR_CHARS = 1000
 FULL_FORM = 'each_call(faults="all")'
+SPELLING = {"succeeded": "block.succeeded", "resets_only": 'each_call(faults="reset")'}
 # A `NameError` is a mistake in an error handler that has never run before.
 NEVER_SWALLOWED = (AssertionError, NameError, StormglassError, unittest.SkipTest, pytest.exit.Exception)
 
@@ -43,7 +44,7 @@ class EachCallBlock:
 
     def _request(self) -> Request:
         self._deployment.unused_blocks.pop(self, None)
-        return self._link.send("block", faults=self._faults, full_form=FULL_FORM)
+        return self._link.send("block", faults=self._faults, spelling=SPELLING)
 
     def _begin(self, result: Json) -> EachCallBlock:
         if self._faults is not None and "faults" not in result:

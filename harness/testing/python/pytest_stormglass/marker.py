@@ -94,8 +94,9 @@ def build_marker(given: Mapping[str, Any], bases: Sequence[Path]) -> Marker:
         arguments.append(f"--out={os.fspath(given['out'])}")
     if given.get("keep"):
         arguments.append("--keep")
-    if given.get("strict"):
-        arguments.append("--strict")
+    # Before version 8, pytest gives a list for a setting that is absent.
+    if isinstance(strict := given.get("strict"), bool):
+        arguments.append("--strict" if strict else "--strict=false")
     arguments.extend(f"--log-ignore={text}" for text in given.get("log_ignore", ()))
     arguments.extend(map(str, given.get("args", ())))
     return Marker(tuple(arguments), scope, has_workload="workload" in given)

@@ -129,7 +129,12 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
         "`env.DATABASE_URL = {{ url }}`",
         type="linelist",
     )
-    parser.addini(STRICT, "Warnings about faults fail their tests, also those with a marker", type="bool")
+    parser.addini(
+        STRICT,
+        "`true` lets warnings about faults fail their tests; `false` passes a test whose fault nothing could notice",
+        type="bool",
+        default=None,
+    )
     suite = Suite()
     for plugin in (suite, EarlyStart(suite)):
         pluginmanager.register(plugin, f"stormglass-{type(plugin).__name__}")

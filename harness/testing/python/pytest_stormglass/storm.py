@@ -41,7 +41,8 @@ class Storm:
         """Returns a block. The test runs without a fault, and then once for each way in which a call in it can fail.
 
         `faults` is `"all"`, or lists some of `reset`, `error`, `cut`, `reconnect`, `outage` and `late`. The last two
-        end with the block, or after a bound such as `all=2s`. Without `faults`, each call gets only resets.
+        end with the block, or after a bound such as `all=2s`. Without `faults`, each call gets resets, and the other
+        faults follow if no reset has ended the block with an error.
         """
         return EachCallBlock(self._deployment, faults)
 

@@ -12,7 +12,7 @@ from pytest_stormglass.waiting import eventually_async
 def test_calls_work_from_threads_and_event_loops(project):
     project.tests("""
         from concurrent.futures import ThreadPoolExecutor
-        pytestmark = pytest.mark.stormglass("redis", scope="module", options={"appendfsync": "always"})
+        pytestmark = pytest.mark.stormglass("redis", scope="module", options={"appendfsync": "always"}, strict=False)
         def test_threads(storm):
             with ThreadPoolExecutor(8) as threads:
                 assert set(threads.map(storm.address, ["n1"] * 200)) == {storm.address()}

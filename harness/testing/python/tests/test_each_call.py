@@ -245,7 +245,7 @@ def test_each_script_is_tried_however_it_is_sent(bank):
             db.script_flush()
             if sent == "alternately": [db.script_load(it) for it in scripts]
             def run(script): db.eval(script, 0) if is_whole else db.register_script(script)()
-            with storm.each_call():
+            with storm.each_call("reset"):
                 for script in scripts:
                     try: run(script)
                     except redis.ConnectionError: run(script)

@@ -51,11 +51,11 @@ def queue(project):
 
 
 @pytest.mark.quick
-def test_a_driver_that_retries_hides_a_loss_only_from_the_bare_form(queue):
+def test_a_driver_that_retries_hides_a_loss_only_from_resets(queue):
     queue.tests("""
         from work import *
         pytestmark = pytest.mark.stormglass("redis", scope="module", strict=True)
-        @pytest.mark.parametrize("faults", [None, "reset,outage"], ids=["bare", "outage"])
+        @pytest.mark.parametrize("faults", [None, "reset", "reset,outage"], ids=["bare", "resets", "outage"])
         def test_move(storm, faults):
             db = connect(storm, retries=2)
             with storm.each_call(faults): finish(db)
@@ -67,11 +67,13 @@ def test_a_driver_that_retries_hides_a_loss_only_from_the_bare_form(queue):
             assert db.scard("done") == 1 or not block.succeeded
             db.incr("audits")
     """)
-    assert queue.run() == {"move[bare]": "passed", "move[outage]": "failure", "atomic": "passed"}
-    assert 'use each_call(faults="all")' in queue.output()
+    results = queue.run()
+    assert results == {"move[bare]": "failure", "move[resets]": "passed", "move[outage]": "failure", "atomic": "passed"}
+    for remedy in ["`block.succeeded`", '`each_call(faults="reset")`']:
+        assert remedy in queue.text["move[bare]"]
     assert re.search(r"test_atomic: tried \d+ faults .*1 error, 1 cut, .*2 outage, 1 late.*`INCRBY`", queue.output())
     (queue.env["STORMGLASS_CALL"],) = re.findall(r"STORMGLASS_CALL='(outage .*?)'", queue.text["move[outage]"])
-    assert queue.run("-k", "bare") == {"move[bare]": "failure"}
+    assert queue.run("-k", "resets") == {"move[resets]": "failure"}
 
 
 def test_each_fault_on_redis_finds_its_own_flaw(queue):
@@ -162,7 +164,7 @@ def test_the_middle_of_a_long_block_is_tried(queue):
         @pytest.mark.stormglass("redis")
         def test_loops(storm):
             db = connect(storm)
-            with storm.each_call("reset"):
+            with storm.each_call():
                 for step in range(55):
                     try: db.incr(step)
                     except redis.ConnectionError: db.incr(step, int(step == 27))
@@ -220,7 +222,7 @@ def test_a_circuit_breaker_does_not_hide_the_later_points(queue):
         @pytest.mark.stormglass("redis")
         def test_charge(storm):
             db = connect(storm)
-            with storm.each_call("reset"): charge(db)
+            with storm.each_call(): charge(db)
             assert int(db.get("charges") or 0) <= 1
     """)
     assert queue.run() == {"charge": "failure"}
@@ -278,7 +280,8 @@ def test_a_call_to_another_server_does_not_notice_a_partition(project, fault):
     assert project.run() == {"cut_off[False]": "failure", "cut_off[True]": "passed"}
 
 
-def test_strict_fails_a_fault_on_a_server_of_the_user_that_nothing_calls(project):
+@pytest.mark.parametrize("fault", ["pause", "partition", "network:lag=1s"])
+def test_a_fault_on_a_server_of_the_user_that_nothing_calls_fails(project, fault):
     role = """
         [role.NAME]
         command = "python3"
@@ -287,12 +290,13 @@ def test_strict_fails_a_fault_on_a_server_of_the_user_that_nothing_calls(project
     """
     worker = '[role.worker]\ncommand = "sleep"\nargs = ["600"]\n'
     project.write("roles.toml", role.replace("NAME", "prices") + role.replace("NAME", "stock") + worker)
-    project.tests("""
+    project.tests(f"""
         import urllib.request
-        @pytest.mark.stormglass("roles.toml", scope="module", strict=True)
+        @pytest.mark.stormglass("roles.toml", scope="module")
         @pytest.mark.parametrize("role", ["stock", "worker"])
-        def test_pause(storm, role):
-            with storm.fault(f"pause@{role}"): urllib.request.urlopen(storm.url("prices"))
+        def test_idle(storm, role):
+            with storm.fault("{fault}@" + role): urllib.request.urlopen(storm.url("prices"))
     """)
-    assert project.run() == {"pause[stock]": "failure", "pause[worker]": "passed"}
-    assert "nothing called stock-1" in project.text["pause[stock]"]
+    # A paused worker may leave work undone, but this one sends nothing that a fault on its links could affect.
+    assert project.run() == {"idle[stock]": "failure", "idle[worker]": "passed" if fault == "pause" else "failure"}
+    assert "nothing called stock-1" in project.text["idle[stock]"]

@@ -3,7 +3,7 @@
 
 def test_tests_share_within_their_scope_and_begin_healed(project):
     source = """
-        pytestmark = pytest.mark.stormglass("redis", scope="module")
+        pytestmark = pytest.mark.stormglass("redis", scope="module", strict=False)
         @pytest.fixture(scope="module")
         def counter(module_storm):
             yield lambda: ask(module_storm, "INCR n")
@@ -49,7 +49,7 @@ def test_a_wider_fixture_never_gets_another_deployment_than_its_test(project):
 
 def test_workers_have_their_own_deployments(project):
     project.tests("""
-        @pytest.mark.stormglass("redis", scope="session")
+        @pytest.mark.stormglass("redis", scope="session", strict=False)
         def test_worker(storm, worker_id):
             assert ask(storm, "INCR n") == ":1"
             with storm.fault("pause"):
@@ -97,7 +97,7 @@ def test_the_next_test_works_after_a_timeout_in_any_call(project):
 
 def test_a_fault_of_a_wider_fixture_is_not_silently_healed(project):
     project.tests("""
-        pytestmark = pytest.mark.stormglass("redis", scope="module")
+        pytestmark = pytest.mark.stormglass("redis", scope="module", strict=False)
         @pytest.fixture(scope="module")
         def outage(module_storm):
             with module_storm.fault("pause"):

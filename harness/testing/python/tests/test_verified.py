@@ -49,8 +49,8 @@ def test_only_an_explicit_catch_excuses_a_fault_that_did_not_happen(project):
     assert "did not take effect" in project.text["broad_did_not_raise"]
 
 
-@pytest.mark.parametrize(("strict", "result"), [("false", "passed"), ("true", "failure")])
-def test_a_fault_that_nothing_could_notice_is_a_warning(project, strict, result):
+@pytest.mark.parametrize("strict", [None, "false", "true"])
+def test_a_fault_that_nothing_could_notice_fails_unless_strict_is_off(project, strict):
     project.write("two.toml", 'role.sessions.target = "redis"\nrole.cache.target = "redis"')
     project.tests("""
         import redis
@@ -59,15 +59,21 @@ def test_a_fault_that_nothing_could_notice_is_a_warning(project, strict, result)
             with storm.fault(fault), redis.Redis.from_url(storm.url(role)) as db: db.get("price")
         @pytest.mark.parametrize("fault", ["kill", "pause", "partition", "network:lag=1s"])
         def test_wrong_address(storm, fault): read(storm, fault + "@cache", "sessions")
-        def test_no_place(storm): storm.inject("kill")
+        def test_no_place(storm):
+            storm.url("sessions"), storm.url("cache")
+            storm.inject("kill")
+        def test_skipped(storm):
+            with storm.fault("pause@cache"): pytest.skip()
         def test_untouched(storm): read(storm, "network:loss=100%@cache", "cache")
         @pytest.mark.stormglass("redis", strict=False)
         def test_cache_hit(storm): storm.inject("pause")
     """)
-    results = project.run("-n1", "-o", f"stormglass_strict={strict}")
+    results = project.run("-n1", *(["-o", f"stormglass_strict={strict}"] if strict else []))
+    assert results.pop("no_place") == ("failure" if strict == "true" else "passed")
+    assert results.pop("skipped") == "pytest.skip"
     assert results.pop("untouched") == "failure"
     assert results.pop("cache_hit") == "passed"
-    assert set(results.values()) == {result}
+    assert set(results.values()) == {"passed" if strict == "false" else "failure"}
     assert "StormglassWarning" in project.output().partition("warnings summary")[2]
 
 

@@ -5,13 +5,13 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 use std::{env, fs, panic, process, thread};
 
-use stormglass_test::{Options, Shared, Storm};
+use stormglass_test::{Options, Shared, Storm, Trial};
 
 use crate::runner::read;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
-static REDIS: Shared = Shared::new(|| Options::new("redis"));
+static REDIS: Shared = Shared::new(|| Options::new("redis").not_strict());
 static LEDGER: Shared = Shared::new(|| {
     let program = env::current_exe().unwrap();
     let args = ["--ignored", "--nocapture", "cases::ledger_server"];
@@ -275,16 +275,33 @@ fn ask_twice(address: &str, command: &str) -> io::Result<()> {
     attempt().or_else(|_| attempt()).map_err(|_| io::Error::other("no more retries"))
 }
 
-fn check_move(faults: &str, commands: [&'static str; 2]) {
-    let storm = Storm::start("redis");
+fn move_item(storm: &Storm, commands: [&'static str; 2]) -> impl Fn(&Trial) + Send + Sync + use<> {
     let address = storm.address();
-    storm.each_call_with(faults, move |trial| {
+    move |trial| {
         ask(&address, "FLUSHALL").unwrap();
         ask(&address, "SET a 1").unwrap();
         let moved = trial.block(|| commands.iter().try_for_each(|command| ask_twice(&address, command)));
         let keys = if moved.is_some() { "EXISTS b" } else { "EXISTS a b" };
         assert_ne!(ask(&address, keys).unwrap(), ":0", "the item is lost");
-    });
+    }
+}
+
+fn check_move(faults: &str, commands: [&'static str; 2]) {
+    let storm = Storm::start("redis");
+    storm.each_call_with(faults, move_item(&storm, commands));
+}
+
+#[test]
+#[ignore = "a case"]
+fn absorbed() {
+    let storm = Storm::start("redis");
+    storm.each_call(move_item(&storm, ["DEL a", "SET b 1"]));
+}
+
+#[test]
+#[ignore = "a case"]
+fn unnoticed() {
+    Storm::start("redis").inject("pause");
 }
 
 #[test]

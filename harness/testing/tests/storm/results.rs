@@ -21,8 +21,6 @@ fn correct_tests_pass_in_parallel() {
     let output = Runner::start("passes", 3).expect_exit(0);
     let summary = "Stormglass in cases::passes_with_all_faults: ";
     expect_text(&output, &["7 passed", "Stormglass warning in ", summary]);
-    // The faults end these blocks with errors, so no warning advises the full form.
-    assert!(!output.contains("each_call_with"), "{output}");
 }
 
 #[test]
@@ -65,6 +63,8 @@ fn a_failure_says_why() {
     let reasons = [
         ("half_done", ["half a pair", "STORMGLASS_CALL='after:"]),
         ("lost_in_outage", ["the item is lost", "the block ended with Custom"]),
+        ("absorbed", ["the item is lost", r#"each_call_with("reset", body)"#]),
+        ("unnoticed", ["nothing could notice", "`strict`"]),
         ("unknown_fault", ["cases.rs:", "outtage"]),
         ("own_error", ["without a fault", "no price"]),
         ("hang", ["the trial did not end", "STORMGLASS_CALL='before:"]),

@@ -124,7 +124,7 @@ fn live_a_queue_that_stops_delivering_has_not_recovered_and_is_not_accused_of_a_
 #[test]
 fn live_a_timeout_without_a_fault_is_a_warning_and_on_request_a_violation() {
     let args = "-w unique-ids --op-timeout 2s";
-    expect("", args, 0, &["timed out without a fault", "--fail-on-timeout"]);
+    expect("", args, 0, &["timed out without a fault", "--fail-on-timeout", "whether requests hang"]);
     expect("", &format!("{args} --fail-on-timeout without-fault"), 1, &["Operation hung"]);
 }
 

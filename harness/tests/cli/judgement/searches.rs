@@ -6,7 +6,7 @@ use super::{HUNT, Project, REAL, SIMULATED, each};
 use crate::program::finish;
 
 #[test]
-fn an_error_in_a_log_fails_on_request_and_outlives_the_log() {
+fn an_error_in_a_log_is_a_violation_on_request_and_outlives_the_log() {
     let project = Project::new();
     let run = format!("{SIMULATED} --opt behavior=panics");
     let failed = project.execute(&format!("run {run} --seed 1 --fail-on-log-errors")).with_code(1);
@@ -15,10 +15,19 @@ fn an_error_in_a_log_fails_on_request_and_outlives_the_log() {
     let _ = project.execute("check runs/latest").with_code(1);
 
     project.write_suite(&run, "");
-    let _ = project.execute("suite suite.toml --out passed").with_code(0);
-    assert!(project.read("passed/suite-suite/junit.xml").contains("the compactor has died"));
+    let _ = project.execute("suite suite.toml --out unknown").with_code(2);
+    assert!(project.read("unknown/suite-suite/junit.xml").contains("the compactor has died"));
     project.0.file("suite.toml", &format!("fail_on_log_errors = true\n{}", project.read("suite.toml")));
     let _ = project.execute("suite suite.toml").with_code(1);
+}
+
+#[test]
+fn a_suite_passes_an_error_in_a_log_only_if_it_knows_that_error() {
+    for (finding, code) in [("log-error: *the compactor has died", 0), ("log-error: another one", 2)] {
+        let project = Project::new();
+        project.write_suite(&format!("{SIMULATED} --opt behavior=panics"), &super::known::entry(finding));
+        let _ = project.execute("suite suite.toml").with_code(code);
+    }
 }
 
 #[test]

@@ -6,10 +6,10 @@ use crate::driver::Driver;
 use crate::verdicts::dir_with_redis;
 
 /// Charges once in each trial, and repeats a command that gets no answer. Returns the outcome.
-fn charge_with_retry(driver: &mut Driver, command: &str) -> Json {
+fn charge_with_retry(driver: &mut Driver, command: &str, faults: Option<&str>) -> Json {
     for _ in 0..10 {
         driver.ask("", "DEL total");
-        driver.result(json!({"op": "block"}));
+        driver.result(json!({"op": "block", "faults": faults}));
         if driver.ask("", command).is_empty() {
             driver.ask("", command);
         }
@@ -26,7 +26,7 @@ fn charge_with_retry(driver: &mut Driver, command: &str) -> Json {
 fn live_a_blind_retry_fails_at_its_lost_answer_and_a_safe_one_passes() {
     let Some(dir) = dir_with_redis() else { return };
     let mut driver = Driver::in_test(&dir, "redis");
-    let outcome = charge_with_retry(&mut driver, "INCRBY total 5");
+    let outcome = charge_with_retry(&mut driver, "INCRBY total 5", None);
     let expected = "\
 the test failed at 1 of 2 points:
   after:call(INCRBY)#1: charged twice
@@ -42,7 +42,7 @@ calls:
     assert!(String::from_iter(lines).starts_with(expected), "{outcome:#}");
     assert_eq!(outcome["passed"], false);
     driver.result(json!({"op": "begin", "name": "safe"}));
-    assert_eq!(charge_with_retry(&mut driver, "SET total 5")["passed"], true);
+    assert_eq!(charge_with_retry(&mut driver, "SET total 5", Some("reset"))["passed"], true);
 }
 
 #[test]
@@ -60,21 +60,47 @@ fn live_a_complaint_fails_the_test_unless_it_is_expected() {
 }
 
 #[test]
-fn live_a_fault_that_nothing_could_notice_is_a_warning() {
+fn live_a_fault_that_nothing_could_notice_fails_its_test_unless_that_is_not_strict() {
     let Some(dir) = dir_with_redis() else { return };
     dir.file("two.toml", "role.cache.target = 'redis'\nrole.db.target = 'redis'\n");
-    let mut driver = Driver::in_test(&dir, "two.toml");
-    for (fault, passes, warnings) in [
-        ("kill@cache", true, 1),
-        ("partition@cache", true, 1),
-        ("network:lag=1ms@db", true, 0),
-        ("network:loss=100%@db", false, 0),
+    for (line, is_lenient) in [("two.toml", false), ("two.toml --strict=false", true)] {
+        let mut driver = Driver::in_test(&dir, line);
+        for (fault, passes, warns) in [
+            ("kill@cache", is_lenient, is_lenient),
+            ("partition@cache", is_lenient, is_lenient),
+            ("network:lag=1ms@db", true, false),
+            ("network:loss=100%@db", false, false),
+        ] {
+            driver.inject(fault);
+            driver.ask("db", "GET a");
+            let outcome = driver.result(json!({"op": "end"}));
+            assert_eq!(outcome["passed"], passes, "{outcome:#}");
+            assert_eq!(outcome["warnings"].as_array().unwrap().len(), usize::from(warns), "{outcome:#}");
+            driver.result(json!({"op": "begin", "name": "next"}));
+        }
+    }
+}
+
+/// `api` passes each connection on to `db`, and `front` to `api`.
+const CHAIN: &str = "role.db.target = 'redis'
+role.api = { command = 'socat', args = ['TCP-LISTEN:80,fork,reuseaddr', 'TCP:{{ roles.db.address }}'], port = 80 }
+role.front = { command = 'socat', args = ['TCP-LISTEN:80,fork,reuseaddr', 'TCP:{{ roles.api.address }}'], port = 80 }";
+
+#[test]
+fn live_a_partition_or_a_delay_of_an_own_role_counts_only_if_its_links_are_used() {
+    let Some(dir) = dir_with_redis() else { return };
+    dir.file("chain.toml", CHAIN);
+    let mut driver = Driver::in_test(&dir, "chain.toml");
+    for (fault, called, passes) in [
+        ("partition@api", "db", false),
+        ("network:lag=1ms@api", "db", false),
+        ("partition@front+api", "api", false),
+        ("network:lag=1ms@api", "front", true),
     ] {
         driver.inject(fault);
-        driver.ask("db", "GET a");
+        assert_eq!(driver.ask(called, "PING"), "+PONG");
         let outcome = driver.result(json!({"op": "end"}));
-        assert_eq!(outcome["passed"], passes, "{outcome:#}");
-        assert_eq!(outcome["warnings"].as_array().unwrap().len(), warnings, "{outcome:#}");
+        assert_eq!(outcome["passed"], passes, "{fault}: {outcome:#}");
         driver.result(json!({"op": "begin", "name": "next"}));
     }
 }

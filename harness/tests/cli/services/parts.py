@@ -114,12 +114,17 @@ def serve():
     print(json.dumps({"id": 0, "type": "ok", "value": offer}), flush=True)
     redis = None
     for request in map(json.loads, sys.stdin):
+        if "keeps-chattering" in flaws and os.path.exists("has-failed"):
+            print("using the fallback", flush=True)
         try:
             redis = redis or Link(greeting["address"])
             reply = {"type": "ok", "value": answer(redis, request["f"], request["value"], flaws)}
         except OSError as error:
             reply = {"type": "info" if redis else "fail", "error": repr(error)}
             redis = redis if "never-reconnects" in flaws else None
+            if flaws & {"chatters", "keeps-chattering"}:
+                print("the broker is away", flush=True)
+                open("has-failed", "w").close()
         print(json.dumps({"id": request["id"], **reply}), flush=True)
 
 

@@ -145,22 +145,29 @@ fn live_upgrade_that_works_goes_on() {
 }
 
 #[test]
-fn live_library_object_that_stays_broken_fails_if_it_is_kept_and_warns_otherwise() {
+fn live_library_object_that_stays_broken_fails_if_it_is_kept_and_leaves_no_verdict_otherwise() {
     let Some(dir) = project() else { return };
     let flags = format!("{BROKER_KILL} {SHORT_LIMIT}");
     let ended = run_with(&dir, "declares+never-reconnects", &flags).with_code(3);
     assert_says(&ended, "The client library did not recover after a kill of broker-1");
 
-    run_with(&dir, "never-reconnects", BROKER_KILL).with_code(0);
-    assert!(warnings(&dir).contains("only new clients were served"), "{}", warnings(&dir));
+    let ended = run_with(&dir, "never-reconnects", &flags).with_code(2);
+    assert_says(&ended, "No verdict: a client stayed broken until it was replaced");
 }
 
 #[test]
-fn live_library_object_that_reconnects_passes_without_a_warning() {
+fn live_client_that_keeps_printing_other_lines_does_not_accuse_the_system() {
+    let Some(dir) = project() else { return };
+    let ended = run_with(&dir, "keeps-chattering", &format!("{BROKER_KILL} {SHORT_LIMIT}")).with_code(2);
+    assert_says(&ended, "No verdict: the client program broke its protocol");
+    run_with(&dir, "chatters", BROKER_KILL).with_code(0);
+}
+
+#[test]
+fn live_library_object_that_reconnects_passes() {
     let Some(dir) = project() else { return };
     for flaws in ["declares", "none"] {
         run_with(&dir, flaws, BROKER_KILL).with_code(0);
-        assert!(!warnings(&dir).contains("new clients"), "{}", warnings(&dir));
     }
 }
 

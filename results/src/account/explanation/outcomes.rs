@@ -11,7 +11,7 @@ use crate::account::reach::Reach;
 use crate::evidence::thresholds::asking::PAST_THE_LIMIT;
 use crate::judgement::low_service::LowService;
 use crate::judgement::rules::coverage::succeeded;
-use crate::judgement::rules::room;
+use crate::judgement::rules::{replaced_clients, room, unreadable_lines};
 use crate::record::check_results::{CheckerResult, MAIN_ERROR, OUT_OF_TIME, SERVICE};
 use crate::record::coverage::CoverageVerdict;
 use crate::record::crash_cause::{CrashCause, ProtocolMistake};
@@ -389,6 +389,10 @@ fn unknown(record: &Record<'_>) -> Explanation {
             return plain(Outcome::Unknown, "No verdict: a server crashed", text, None)
                 .reading(LogStep::default());
         }
+        Some("clients") if unreadable_lines::check(record.history, record.log).is_some() => (
+            "No verdict: the client program broke its protocol",
+            Some("Let the client print only its answers on standard output, and all else on standard error"),
+        ),
         Some("clients") => (
             "No verdict: an answer was corrupt or malformed",
             Some("If the server sent this, check where its data was damaged. Otherwise correct the client"),
@@ -407,6 +411,13 @@ fn unknown(record: &Record<'_>) -> Explanation {
         Some(LIMITS) => (
             "No verdict: the harness was stalled while a limit was exceeded",
             Some("Run again on a machine with less other load, or with a lower --rate"),
+        ),
+        Some("run") if replaced_clients::check(record.log).is_some() => (
+            "No verdict: a client stayed broken until it was replaced",
+            Some(
+                "Declare `reconnects` in the client: true to test the library, or false if the application replaces \
+                 the object after an error",
+            ),
         ),
         Some("run") if fewer_clients.is_some() => {
             ("No verdict: the system shed load", fewer_clients.as_deref())

@@ -1,5 +1,7 @@
 //! Explains what the servers themselves reported: broken invariants, failed assertions and errors in logs.
 
+use checkers::Verdict;
+
 use super::faults::Faults;
 use super::record::Record;
 use super::{Explanation, Outcome};
@@ -7,6 +9,7 @@ use crate::account::log_step::LogStep;
 use crate::judgement::failure::Failure;
 use crate::judgement::failures;
 use crate::judgement::kind::FailureKind;
+use crate::judgement::rules::log_errors;
 use crate::text::words::{capitalized, clean, counted, distinct, list, sentence};
 
 /// `results.json` has all failures.
@@ -42,10 +45,17 @@ pub(super) fn add_others(record: &Record<'_>, shown: Option<&Failure>, explanati
     others.retain(|failure| Some(failure) != shown && needs_note(failure, explanation));
     checkers::internal::cold::sort_by_key(&mut others, |failure| failure.kind);
     let Some(first) = others.first() else { return };
+    let doubt = record.results.checkers.0.iter().find(|(_, result)| result.verdict == Verdict::Unknown);
+    let is_doubted_for_log = doubt.is_some_and(|(name, _)| name == log_errors::NAME);
     if explanation.outcome == Outcome::Valid {
         explanation.title += &format!(", but {} logged an error", nodes(first));
-        let then = "check what caused the error. With --fail-on-log-errors, such a run fails".to_owned();
-        explanation.advise_reading(LogStep { then: Some(then), ..next_step(first) });
+        explanation.advise_reading(next_step(first));
+    } else if explanation.outcome == Outcome::Unknown && is_doubted_for_log {
+        explanation.title = format!("No verdict: {} logged an error", nodes(first));
+        explanation.sentence = sentence(log_errors::DOUBT);
+        let then = "check what caused the error. If it is harmless, put a part of its text into `log_ignore`, in the \
+                    table `[hunt]` of the target file";
+        explanation.advise_reading(LogStep { then: Some(then.to_owned()), ..next_step(first) });
     } else if shown.is_none() && first.kind.is_violation() {
         // The servers' own check is closer to the cause than what the clients saw.
         explanation.title = format!("{}. {}", title(first), explanation.title);

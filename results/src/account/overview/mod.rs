@@ -56,7 +56,7 @@ use crate::record::nemesis::events::{FromValue, TeardownFailureEvent, WarningEve
 use crate::record::nemesis::{Attempt, NemesisLog, Outcome};
 use crate::record::run_results::RunResults;
 use crate::record::server_events::Observed;
-use crate::record::stored_plan::TimeoutScope;
+use crate::record::stored_plan::{StoredPlan, TimeoutScope};
 use crate::record::topology::{ConnectionsEvent, ShardsEvent};
 use crate::record::upgrade::contention::is_contention;
 use crate::text::words::{clean, moment};
@@ -156,7 +156,8 @@ impl Overview {
         warnings.extend(events::still_down(&Observed::all(&log, &plan), &addresses));
         let state = state::StateTable::of(&log);
         warnings.extend(state.as_ref().and_then(|state| state.warning(&plan)));
-        warnings.extend(timeouts(&service, &disturbances, &outside));
+        let timeouts = timeouts(&service, &disturbances, &outside);
+        warnings.extend(timeouts.as_deref().map(|sentence| warning_of_timeouts(sentence, &plan)));
         warnings.extend(calls::warning(&log));
         let exits = exits::all(history, &log, &plan);
         warnings.extend(unexplained::connection_panics(&exits));
@@ -181,10 +182,11 @@ impl Overview {
                 .notes
                 .push("The partitions cut off only clients, and never separated the servers.".to_owned());
         }
-        let claims = claims::all(results, history, &log, &plan);
+        let mut claims = claims::all(results, history, &log, &plan);
         if results.exit_code == exit_code::VALID {
             explanation.notes.extend(claims::not_claimed(&claims));
         }
+        claims.extend(timeouts.as_deref().map(claims::of_timeouts));
         let deployment = deployment_of(&log);
         // The servers that Stormglass configures have timeouts that fit its faults.
         if deployment.is_some() && results.exit_code == exit_code::VALID {
@@ -393,7 +395,7 @@ fn unreliable_address(service: &ServiceRecord<'_>, addresses: &Addresses) -> Opt
     ))
 }
 
-/// Warns of timeouts without a fault, unless they fail the run.
+/// Describes the timeouts without a fault, unless they fail the run.
 fn timeouts(
     service: &ServiceRecord<'_>,
     disturbances: &Disturbances,
@@ -411,16 +413,18 @@ fn timeouts(
             || outside.iter().any(|event| event.overlaps(it.from, it.to))
     };
     let problems = service.failures().filter(|request| !is_explained(request));
-    let Timeouts { sentence, .. } =
-        Timeouts::among(problems, log, plan, disturbances, TimeoutScope::WithoutFault)?;
+    Some(Timeouts::among(problems, log, plan, disturbances, TimeoutScope::WithoutFault)?.sentence)
+}
+
+fn warning_of_timeouts(sentence: &str, plan: &StoredPlan) -> String {
     // `maelstrom test` has neither flag, and scenarios judge their timeouts themselves.
     if plan.is_maelstrom() || plan.workload == checkers::internal::scenarios::NAME {
-        return Some(sentence);
+        return sentence.to_owned();
     }
-    Some(format!(
+    format!(
         "{sentence}; raise --op-timeout if the system is only slow, or make this a failure with \
          `--fail-on-timeout without-fault`"
-    ))
+    )
 }
 
 /// Warns if workers were killed only between their jobs, which loses nothing in any library.

@@ -9,6 +9,7 @@ use super::{Known, KnownName, NO_FAULTS, Seen};
 use crate::judgement::anomalies::anomalies;
 use crate::judgement::failure::Failure;
 use crate::judgement::kind::FailureKind;
+use crate::judgement::rules::log_errors;
 use crate::record::exit_code;
 use crate::record::headline::{IMPLIED, SYMPTOMS};
 use crate::record::run_results::RunResults;
@@ -48,10 +49,11 @@ impl Acceptance {
             let faults = faults_until(failure.time);
             let seen = Seen::of(failure, &faults, case);
             acceptance.note_shown(all.iter().filter(|known| known.covers(&seen)));
-            // Only a flag makes an error in a log fail a run.
             let is_violation = failure.kind.is_violation() || names.contains(&failure.name);
-            let is_incidental =
-                failure.kind == FailureKind::LogError || has_violation && !failure.kind.blames_system();
+            let is_incidental = match failure.kind {
+                FailureKind::LogError => has_violation || !log_errors::doubts(results),
+                kind => has_violation && !kind.blames_system(),
+            };
             if is_incidental && !is_violation {
                 continue;
             }

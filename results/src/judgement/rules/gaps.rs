@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use checkers::{CheckResult, Checker, History, Verdict};
 
+use super::log_errors;
 use crate::judgement::failure::Failure;
 use crate::judgement::kind::{FailureKind, Gap};
 use crate::record::coverage::CoverageVerdict;
@@ -38,13 +39,15 @@ pub(crate) fn of(results: &RunResults) -> BTreeSet<Gap> {
     gaps
 }
 
-/// Returns the first reason for `unknown` that is no gap.
+/// Returns the first reason for `unknown` that is neither a gap nor an error in a log.
 pub(crate) fn not_judged(results: &RunResults, gaps: &BTreeSet<Gap>) -> Option<Failure> {
     let mut unknown = results.checkers.0.iter().filter(|(_, result)| result.verdict == Verdict::Unknown);
-    let reason = match unknown.find(|(_, result)| Gap::attached(result).is_none()) {
-        Some((checker, result)) => format!("{checker}: {}", result.reason),
-        None if results.verdict == Verdict::Unknown && gaps.is_empty() => results.reason.clone(),
-        None => return None,
-    };
+    let reason =
+        match unknown.find(|(name, result)| Gap::attached(result).is_none() && name != log_errors::NAME) {
+            Some((checker, result)) => format!("{checker}: {}", result.reason),
+            None if log_errors::doubts(results) => return None,
+            None if results.verdict == Verdict::Unknown && gaps.is_empty() => results.reason.clone(),
+            None => return None,
+        };
     Some(Failure::new(FailureKind::NotJudged, &stable(&reason), reason))
 }

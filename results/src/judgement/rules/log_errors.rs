@@ -1,17 +1,21 @@
-//! A panic or a similar report in the log of a running server is a failure. It keeps the verdict, unless the run
-//! has `--fail-on-log-errors`.
+//! A panic or a similar report in the log of a running server is a failure. Like a crash, it makes the run
+//! `unknown`, because the part that it has ended may be one that no client uses. With `--fail-on-log-errors`, the run
+//! is `invalid`.
 
-use checkers::CheckResult;
+use checkers::{CheckResult, Verdict};
 
 use super::{crashes, distinct_failures, violation};
 use crate::judgement::exits::Exit;
 use crate::judgement::failure::Failure;
 use crate::judgement::kind::FailureKind;
 use crate::judgement::observation::{Excuse, ExcuseRule, Observation, ObservationKind};
+use crate::record::run_results::RunResults;
 use crate::record::server_reports::ServerReports;
 use crate::record::server_reports::logs::{LogError, Mitigation};
 
 pub(crate) const NAME: &str = "server-logs";
+pub(crate) const DOUBT: &str =
+    "a server logged a panic or a similar error, so a part of it may no longer work";
 
 /// Returns `None` if no log has a report, excused or not.
 pub(crate) fn check(exits: &[Exit<'_>], reports: &ServerReports) -> Option<CheckResult> {
@@ -44,9 +48,15 @@ pub(crate) fn check(exits: &[Exit<'_>], reports: &ServerReports) -> Option<Check
     let failures = distinct_failures(failures);
     let result = match failures.first() {
         Some(first) if reports.rules.fail => violation(first),
+        Some(_) if reports.rules.doubt => CheckResult::unknown("none", DOUBT),
         _ => CheckResult::valid("none"),
     };
     Some(Observation::attach(&observations, Failure::attach(&failures, result)))
+}
+
+/// Returns whether an error in a log keeps the run from passing, although it is no violation.
+pub(crate) fn doubts(results: &RunResults) -> bool {
+    results.checker(NAME).is_some_and(|result| result.verdict == Verdict::Unknown)
 }
 
 fn excuse(mitigation: Mitigation) -> Excuse {

@@ -3,10 +3,10 @@
 //! | rules | decide |
 //! |---|---|
 //! | `replicas`, `availability`, `timeouts`, `stranded_jobs`, `limits`, `invariants`, `assertions`, `broken_rules`, `user_tests`, `witness_keys`, `diverged_members` | violations beside those of the checkers |
-//! | `crashes`, `log_errors`, `corrupt_answers`, `recovery`, `early_end` | the other failures |
+//! | `crashes`, `log_errors`, `corrupt_answers`, `unreadable_lines`, `recovery`, `early_end` | the other failures |
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
 //! | `lost_node`, `unfinished`, `late_data`, `interference`, `old_data`, `capped_list`, `unobserved_sync` | which violations are not proven |
-//! | `coverage`, `progress`, `incomplete`, `unsettled`, `final_reads`, `fault_effect`, `room` | whether the run tested enough |
+//! | `coverage`, `progress`, `incomplete`, `replaced_clients`, `unsettled`, `final_reads`, `fault_effect`, `room` | whether the run tested enough |
 //! | `unfit_answers` | a warning, where a correct system may do the same |
 //! | `gaps` | whether an `unknown` is harmless |
 //!
@@ -47,6 +47,7 @@ pub(crate) mod old_data;
 pub(crate) mod outages;
 pub(crate) mod progress;
 pub(crate) mod recovery;
+pub(crate) mod replaced_clients;
 pub(crate) mod replicas;
 pub(crate) mod restart_policy;
 pub(crate) mod room;
@@ -55,6 +56,7 @@ pub(crate) mod timeouts;
 pub(crate) mod unfinished;
 pub(crate) mod unfit_answers;
 pub(crate) mod unobserved_sync;
+pub(crate) mod unreadable_lines;
 pub(crate) mod unsettled;
 pub(crate) mod user_tests;
 pub(crate) mod witness_keys;

@@ -1,7 +1,7 @@
 //! Warns of successful responses for which an expression of the target file, such as `value`, is undefined.
 //!
-//! A server that mixes up its clients' answers gives such responses. So does a correct one that leaves out a field or
-//! reports an error with status 200, and the history cannot tell them apart.
+//! A correct server gives such responses if it leaves out a field or reports an error with status 200. One that looks
+//! like the answer to another request is not among them: its client reports it, and `corrupt_answers` judges it.
 
 use checkers::{CheckResult, EventType, History};
 use model::answer::{UNFIT, code};
@@ -22,7 +22,7 @@ pub(crate) fn check(history: &History) -> Option<CheckResult> {
     let fitting = history.events().filter(|event| event.event_type == EventType::Ok && event.f == first.f);
     let warning = format!(
         "{} to `{}` had a status of success, but did not fit the target file; {} did. The first, at {:.1} s: {}. \
-         The server may have sent the answer to another request. If it may answer so, describe that with \
+         Nothing in such an answer was checked. If the server may answer so, describe that with \
          `unknown` or `| default(none)`",
         counted(count as u64, "answer"),
         first.f.as_str(),

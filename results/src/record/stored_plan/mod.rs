@@ -144,6 +144,9 @@ pub struct LogRules {
     pub ignore: Vec<String>,
     /// Whether an error makes the run invalid.
     pub fail: bool,
+    /// Whether it otherwise makes the run `unknown`. Runs before version 0.8 kept their verdict.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub doubt: bool,
     /// Whether Python's general exceptions are errors also if the server has caught them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub counts_caught: bool,

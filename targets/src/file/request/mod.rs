@@ -7,6 +7,7 @@
 //! | `sender` | **start here**: sends it, with its login, its redirects and its pages |
 //! | `render` | fills in its templates, so that kept values stay data |
 //! | `reply`, `hidden_errors` | an answer, and what it means |
+//! | `shapes` | whether an answer seems meant for another request |
 //! | `pages`, `links` | whether an answer is whole; where a link may lead |
 //! | `session`, `cookies` | what the requests of a run share |
 
@@ -21,6 +22,7 @@ pub(super) mod render;
 pub(super) mod reply;
 pub(super) mod sender;
 pub(super) mod session;
+pub(super) mod shapes;
 
 use workloads::internal::{Field, Location, Text};
 

@@ -72,6 +72,8 @@ pub(in crate::file) struct Sender {
     pub(in crate::file) is_quiet: Box<dyn Fn() -> bool + Send + Sync>,
     /// Whether the last HTTP request got no connection, or lost it.
     pub(in crate::file) has_lost_server: bool,
+    /// The last answer whose meaning the conditions of its request could not tell.
+    pub(in crate::file) unfit: Option<Reply>,
     address: String,
 }
 
@@ -89,6 +91,7 @@ impl Sender {
             program: None,
             is_quiet: Box::new(|| true),
             has_lost_server: false,
+            unfit: None,
             address: address.to_owned(),
         }
     }
@@ -242,9 +245,10 @@ impl Sender {
     }
 
     /// If the answer cannot be interpreted, the outcome is unknown.
-    fn meaning(&self, request: &Request, reply: &Reply, scope: &Scope) -> Result<Meaning, ClientError> {
+    fn meaning(&mut self, request: &Request, reply: &Reply, scope: &Scope) -> Result<Meaning, ClientError> {
         let meaning = request.meaning(reply, &self.around.templates, scope);
         meaning.map_err(|error| {
+            self.unfit = Some(reply.clone());
             let error = ClientError::unanswered(format!("{error}; the response was {}", reply.brief()));
             if (200..300).contains(&reply.status) { error.with_code(model::answer::UNFIT) } else { error }
         })

@@ -23,7 +23,7 @@ impl TestFault {
 
 impl Session<'_> {
     /// Judges a fault by the traffic from its injection until the latest mark of the journal.
-    pub(super) fn miss(&self, fault: &TestFault) -> Option<Miss> {
+    pub(super) fn misses(&self, fault: &TestFault) -> Vec<Miss> {
         let mut state = fault.step.state();
         // A partition names its smaller side, which can be the other one, or the clients.
         let is_node = |end: &String| self.plan.nodes.contains(end);
@@ -35,8 +35,12 @@ impl Session<'_> {
             None => state.nodes.clone_from(&self.plan.nodes),
         }
         let text = &fault.text;
-        let node =
-            state.nodes.first().filter(|_| state.problem.is_none() && fault.planned.after.is_none())?;
+        let Some(node) =
+            state.nodes.first().filter(|_| state.problem.is_none() && fault.planned.after.is_none())
+        else {
+            return Vec::new();
+        };
+        let mut misses = Vec::new();
         let roles = self.plan.target.roles();
         if roles.len() > 1
             && !text.contains(['@', '('])
@@ -44,17 +48,17 @@ impl Session<'_> {
             && fault.is_aimed()
         {
             let role = self.runner.call_links().role_of(node);
-            return Some(Miss::Warning(format!(
+            misses.push(Miss::Warning(format!(
                 "the fault `{text}` has no place, so it went to {node}; add one, such as `@{role}`"
             )));
         }
         // A fault on connections is verified by the traffic that it has met.
         let is_in_proxy =
             fault.planned.fault.acts_on_connections() || self.plan.backend.kind().capabilities().has_proxy();
-        if state.has_met_test || is_in_proxy || self.driven.has_workload() {
-            return None;
+        if !state.has_met_test && !is_in_proxy && !self.driven.has_workload() {
+            misses.extend(self.unnoticed(fault, &state.nodes));
         }
-        self.unnoticed(fault, &state.nodes)
+        misses
     }
 
     fn unnoticed(&self, fault: &TestFault, nodes: &[String]) -> Option<Miss> {
@@ -81,11 +85,14 @@ impl Session<'_> {
         let may_call = |role: &&Role| is_worker(role) || has_ever_called(role) || was_asked(role);
         let may_be_unseen =
             !links.sees_roles && !own_roles.is_empty() || hides_attempts && others.iter().any(may_call);
-        if !by_roles.is_empty() || may_be_unseen || struck.iter().any(is_worker) {
+        // Links count even an attempt to connect, so their silence leaves no doubt about what the roles did.
+        let is_on_links = matches!(fault.planned.fault.class(), FaultClass::Partition | FaultClass::Network);
+        let were_links_silent = is_on_links && fault.step.state().has_met_nothing;
+        if !were_links_silent && (!by_roles.is_empty() || may_be_unseen || struck.iter().any(is_worker)) {
             return None;
         }
         // A server that calls others may work in the background too.
-        if let Some(role) = struck.iter().copied().find(has_ever_called) {
+        if !were_links_silent && let Some(role) = struck.iter().copied().find(has_ever_called) {
             return by_test.is_empty().then(|| {
                 Miss::Doubt(format!(
                     "nothing called {} after the fault `{text}`; unless it works in the background, {CHECK_ADDRESS}",
@@ -99,7 +106,7 @@ impl Session<'_> {
                 fault.planned.fault.brings_down() && self.state.borrow().addressed.iter().any(is_affected);
             let servers = nodes.join(" or ");
             if !may_have_tried {
-                return Some(Miss::Warning(format!(
+                return Some(Miss::Unnoticed(format!(
                     "nothing could notice the fault `{text}`, because nothing called {servers}; {CHECK_ADDRESS}"
                 )));
             }
@@ -111,12 +118,23 @@ impl Session<'_> {
                 ))
             });
         };
-        let variety = fault.planned.network_fault()?;
         let node = &link.callee;
         let is_cluster = links.nodes.iter().filter(|node| is_affected(node)).count() > places.len();
+        let Some(variety) = fault.planned.network_fault() else {
+            return (were_links_silent && !is_cluster).then(|| {
+                Miss::Unnoticed(format!(
+                    "nothing could notice the fault `{text}`, because nothing was sent over the links that it cut; make \
+                     a request that needs them while it is active"
+                ))
+            });
+        };
         if !is_cluster && !fault.planned.is_between_places() && Carrier::Proxy.refusal(variety).is_some() {
             // The first connection of the user's server to another role may not have got as far as a packet of TCP.
-            let miss = if own_roles.is_empty() { Miss::Failure } else { Miss::Warning };
+            let miss = match (own_roles.is_empty(), were_links_silent) {
+                (true, _) => Miss::Failure,
+                (false, true) => Miss::Unnoticed,
+                (false, false) => Miss::Warning,
+            };
             return Some(miss(format!(
                 "the fault `{text}` acts on packets between nodes, and let the test's requests to {node} pass; use \
                  `partition` or `network:reset`"
@@ -126,8 +144,10 @@ impl Session<'_> {
             .since(fault.injected_at)
             .iter()
             .all(|it| matches!(it.nature(), Nature::Read | Nature::Preparation));
+        // A read from a cluster can depend on its other nodes.
+        let miss = if were_links_silent && !is_cluster { Miss::Unnoticed } else { Miss::Warning };
         (!is_cluster || only_reads).then(|| {
-            Miss::Warning(format!(
+            miss(format!(
                 "the fault `{text}` acts between nodes, and did not touch the test's requests; for those, use the place \
                  `@clients+{node}`"
             ))

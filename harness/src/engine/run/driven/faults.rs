@@ -48,8 +48,10 @@ pub(super) struct OfTrial {
 pub(super) enum Miss {
     /// The test could not have done better.
     Doubt(String),
-    /// The test may be about just that, as one that proves a cache hit is.
+    /// The test may have noticed the fault, but seems to mean another one.
     Warning(String),
+    /// Nothing could notice it. A test that is about just that, as one that proves a cache hit is, must say so.
+    Unnoticed(String),
     Failure(String),
 }
 
@@ -178,8 +180,9 @@ impl Session<'_> {
                 healed.push(fault.clone());
             }
         }
-        let misses =
-            Vec::from_iter(healed.iter().filter(|it| !it.leaves_traces()).filter_map(|it| self.miss(it)));
+        let misses = Vec::from_iter(
+            healed.iter().filter(|it| !it.leaves_traces()).flat_map(|fault| self.misses(fault)),
+        );
         self.state.borrow_mut().misses.extend(misses);
     }
 
@@ -227,6 +230,7 @@ impl Session<'_> {
     /// Heals at once. A complaint would hide the error of the test, so it waits for the test's end: the test may have
     /// expected that error.
     pub(super) async fn abort(&self, id: Option<u64>) -> Result<Json, Refusal> {
+        self.state.borrow_mut().is_abandoned |= id.is_none();
         let mut steps = Vec::new();
         for fault in &mut self.state.borrow_mut().faults {
             if id.is_none_or(|id| id == fault.id) && !fault.step.has_ended() {
@@ -248,12 +252,15 @@ impl Session<'_> {
         let mut misses = Vec::from_iter(complaints.map(Miss::Failure));
         for fault in &self.state.borrow().faults {
             misses.extend(fault.uncertainty().map(Miss::Doubt));
-            misses.extend(fault.leaves_traces().then(|| self.miss(fault)).flatten());
+            if fault.leaves_traces() {
+                misses.extend(self.misses(fault));
+            }
         }
         self.state.borrow_mut().misses.extend(misses);
     }
 
     pub(super) async fn recover(&self) -> Result<Json, Refusal> {
+        self.state.borrow_mut().is_abandoned = false;
         self.heal(None).await?;
         if let Some(reason) = self.await_health(&[]).await {
             return refuse(format!("the system did not recover: {reason}"));

@@ -89,6 +89,8 @@ pub(super) struct State {
     addressed: BTreeSet<String>,
     /// What is wrong with the test's faults, as far as no error has told it.
     misses: Vec<faults::Miss>,
+    /// Whether the test has given up all its faults and not gone on, as a library does for one that is skipped.
+    is_abandoned: bool,
     each_call: Option<each_call::EachCall>,
     tests_begun: u64,
     next_fault: u64,
@@ -152,9 +154,7 @@ impl Session<'_> {
             Operation::Heal { fault, aborted: true } => self.abort(fault).await,
             Operation::Heal { fault, aborted: false } => self.heal(fault).await,
             Operation::Recover => self.recover().await,
-            Operation::Block { faults, full_form } => {
-                self.enter_block(faults.as_deref(), full_form.as_deref()).await
-            }
+            Operation::Block { faults, spelling } => self.enter_block(faults.as_deref(), spelling).await,
             Operation::Leave { error } => self.leave_block(error).await,
             Operation::Trial { failure, hung } => self.end_trial(failure, hung).await,
             Operation::End { .. } => self.end(&operation).await,

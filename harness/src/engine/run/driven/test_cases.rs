@@ -14,6 +14,7 @@ use super::excerpt::Excerpt;
 use super::faults::Miss;
 use super::{Refusal, Session, refuse};
 use crate::engine::gather::waits;
+use crate::engine::plan::driven::Strict;
 use crate::engine::secrets::mask_urls;
 use crate::engine::test_link::outcome::FaultsOfTest;
 use crate::engine::test_link::protocol::{Operation, ReportedFailure};
@@ -26,6 +27,8 @@ const MAX_SOURCE_MIB: u64 = 4;
 const LOCAL_DELAY: Duration = Duration::from_millis(20);
 const REMOTE_DELAY: Duration = Duration::from_millis(100);
 const EXIT_LIMIT: Duration = Duration::from_secs(2);
+const NOT_STRICT: &str =
+    "If the test is meant not to notice it, turn the option `strict` off, or put --strict=false into `args`";
 
 pub(super) struct Running {
     name: String,
@@ -58,6 +61,7 @@ impl Session<'_> {
         let mut state = self.state.borrow_mut();
         state.faults.clear();
         state.misses.clear();
+        state.is_abandoned = false;
         if let Some(reason) = obstacle {
             state.test = None;
             return refuse(format!("the deployment has not recovered from an earlier test: {reason}"));
@@ -130,7 +134,7 @@ impl Session<'_> {
         self.end_faults().await;
         if self.state.borrow().test.is_some() {
             faults.unverified = self.driven.link.take_unexpected(request);
-            self.add_findings(&mut faults);
+            self.add_findings(&mut faults, reported);
         }
         let remarks = faults.warnings.iter_mut().chain(&mut faults.summary);
         for text in faults.unverified.iter_mut().chain(&mut faults.findings).chain(remarks) {
@@ -165,13 +169,22 @@ impl Session<'_> {
         faults
     }
 
-    fn add_findings(&self, faults: &mut FaultsOfTest) {
+    fn add_findings(&self, faults: &mut FaultsOfTest, failure: Option<&ReportedFailure>) {
         let mut state = self.state.borrow_mut();
+        let is_strict = self.driven.strict == Strict::On;
+        // A test that has failed or was skipped may have ended before its call, and claims nothing.
+        let must_notice =
+            !state.is_abandoned && (is_strict || self.driven.strict == Strict::Unset && failure.is_none());
         for miss in std::mem::take(&mut state.misses) {
             let (group, text) = match miss {
-                Miss::Warning(text) if self.driven.is_strict => (&mut faults.unverified, text),
+                Miss::Warning(text) if is_strict => (&mut faults.unverified, text),
+                Miss::Unnoticed(text) if must_notice => {
+                    (&mut faults.unverified, format!("{text}. {NOT_STRICT}"))
+                }
                 Miss::Failure(text) => (&mut faults.unverified, text),
-                Miss::Warning(text) | Miss::Doubt(text) => (&mut faults.warnings, text),
+                Miss::Warning(text) | Miss::Unnoticed(text) | Miss::Doubt(text) => {
+                    (&mut faults.warnings, text)
+                }
             };
             if !group.contains(&text) {
                 group.push(text);
@@ -179,9 +192,7 @@ impl Session<'_> {
         }
         let Some(sweep) = state.each_call.take().map(|it| it.sweep) else { return };
         faults.findings = sweep.findings();
-        faults
-            .unverified
-            .extend(sweep.obstacle().or_else(|| sweep.missed_writes().filter(|_| self.driven.is_strict)));
+        faults.unverified.extend(sweep.obstacle().or_else(|| sweep.missed_writes().filter(|_| is_strict)));
         faults.warnings.extend(sweep.warnings());
         faults.summary = sweep.summary();
         if let Some(calls) = sweep.shown_calls() {

@@ -52,7 +52,7 @@ func expect(t testing.TB, got, want any) {
 
 func TestPassHealing(t *testing.T) {
 	t.Parallel()
-	storm := stormglass.Start(t, "redis", out, stormglass.Opt("appendfsync", "always"))
+	storm := stormglass.Start(t, "redis", out, stormglass.Opt("appendfsync", "always"), stormglass.NotStrict())
 	address := storm.Address()
 	expect(t, strings.Contains(storm.URL("n1"), address), true)
 	storm.Fault("kill", func() { expect(t, ask(address, "PING"), "") })
@@ -80,7 +80,7 @@ func TestPassGoroutines(t *testing.T) {
 }
 
 func TestPassTurns(t *testing.T) {
-	redis := stormglass.Share(t, "redis", out)
+	redis := stormglass.Share(t, "redis", out, stormglass.NotStrict())
 	for _, fault := range []string{"pause", "kill", "pause=1h"} {
 		fault := fault
 		t.Run(fault, func(t *testing.T) {

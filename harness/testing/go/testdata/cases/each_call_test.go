@@ -86,8 +86,8 @@ func TestPassAllFaults(t *testing.T) {
 	storm.EachCallWith("all=200ms", move(storm.Address(), "SET b 1", "DEL a"))
 }
 
-func TestPassAbsorbed(t *testing.T) {
-	storm := stormglass.Start(t, "redis", out, stormglass.Strict())
+func TestAbsorbed(t *testing.T) {
+	storm := stormglass.Start(t, "redis", out)
 	storm.EachCall(move(storm.Address(), "DEL a", "SET b 1"))
 }
 
@@ -109,6 +109,10 @@ func TestPassEvidence(t *testing.T) {
 	expect(t, reset.Evidence["network_call"] != nil, true)
 }
 
-func TestPassWarning(t *testing.T) { stormglass.Start(t, "redis", out).Inject("pause") }
+func TestPassWarning(t *testing.T) {
+	stormglass.Start(t, "redis", out, stormglass.NotStrict()).Inject("pause")
+}
+
+func TestUnnoticed(t *testing.T) { stormglass.Start(t, "redis", out).Inject("pause") }
 
 func TestStrict(t *testing.T) { stormglass.Start(t, "redis", out, stormglass.Strict()).Inject("pause") }

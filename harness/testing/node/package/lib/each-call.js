@@ -9,6 +9,7 @@ const { pause, within } = require("./waiting.js");
 const MAX_TRIALS = 10_000;
 const VITEST_SKIP = "VITEST_PENDING";
 const FULL_FORM = 'eachCall(body, { faults: "all" })';
+const SPELLING = { succeeded: "block.succeeded", resets_only: 'eachCall(body, { faults: "reset" })' };
 const TOO_OLD = "this stormglass program cannot choose the faults of `eachCall`; upgrade the program to the version of this package";
 /** A driver can raise the error of a lost connection just after the body has ended. */
 const LATE_ERROR_MS = 25;
@@ -95,7 +96,7 @@ class Trial {
     const { span, faults } = this.#sweep;
     this.#isInBlock = true;
     try {
-      const entered = await this.#call(site, "block", { faults, full_form: FULL_FORM });
+      const entered = await this.#call(site, "block", { faults, spelling: SPELLING });
       // An older program ignores the field, and would pass the test with fewer faults.
       if (faults !== undefined && typeof entered.faults !== "string") throw site.error(TOO_OLD);
       this.hasBlock = true;

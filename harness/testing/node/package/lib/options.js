@@ -115,7 +115,7 @@ function commandLine(target, given, testFile) {
   for (const [name, value] of Object.entries(given.options ?? {})) words.push(`--opt=${name}=${value}`);
   if (given.out) words.push(`--out=${textOf(given.out)}`);
   if (given.keep) words.push("--keep");
-  if (given.strict) words.push("--strict");
+  if (typeof given.strict === "boolean") words.push(given.strict ? "--strict" : "--strict=false");
   for (const text of given.logIgnore ?? []) words.push(`--log-ignore=${text}`);
   return words.concat(given.args ?? []);
 }

@@ -22,7 +22,7 @@ export interface Options {
   out?: string | URL;
   /** Keeps a run that has passed. */
   keep?: boolean;
-  /** Warnings about faults fail the test. */
+  /** With `true`, warnings about faults fail the test. With `false`, it passes even if nothing could notice a fault. */
   strict?: boolean;
   /** Parts of the errors that a server may log, if it survives them. */
   logIgnore?: readonly string[];
@@ -85,7 +85,8 @@ export interface TrialBlock extends Block {
 export interface EachCallOptions {
   /**
    * The faults to try at each point: `"all"`, or some of `reset`, `error`, `cut`, `outage`, `reconnect` and `late`, as
-   * an array or with commas. `outage=2s`, `late=500ms` and `all=2s` limit how long they last. The default is `reset`.
+   * an array or with commas. `outage=2s`, `late=500ms` and `all=2s` limit how long they last. By default, each
+   * call gets resets, and the other faults follow if no reset has ended the block with an error.
    */
   faults?: string | readonly string[];
 }

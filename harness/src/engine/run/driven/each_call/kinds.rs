@@ -139,7 +139,7 @@ impl fmt::Display for Chosen {
 
 #[derive(Debug, Error)]
 pub(super) enum SelectionError {
-    #[error("`faults` is empty; write `all`, or leave it out for resets alone")]
+    #[error("`faults` is empty; write `all`, or leave it out")]
     Empty,
     #[error(
         "`{0}` is no fault for each call; expected `all`, or a list of: reset, error, cut, reconnect, outage, late"
@@ -158,7 +158,7 @@ pub(super) struct Selection {
     pub(super) kinds: Vec<Kind>,
     /// Those that the test has set. The last one of a kind counts.
     bounds: Vec<(Kind, Duration)>,
-    /// Whether the test has named none. Released tests rely on the points and the faults that they then get.
+    /// Whether the test has named none, and has had only resets so far.
     pub(super) is_bare: bool,
 }
 
@@ -169,6 +169,10 @@ impl Default for Selection {
 }
 
 impl Selection {
+    pub(super) fn all() -> Self {
+        Selection { kinds: Kind::ALL.to_vec(), bounds: Vec::new(), is_bare: false }
+    }
+
     pub(super) fn parse(text: &str) -> Result<Self, SelectionError> {
         let mut selection = Selection { kinds: Vec::new(), bounds: Vec::new(), is_bare: false };
         for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {

@@ -19,12 +19,11 @@ mod sweep;
 use std::time::Duration;
 
 use calls::{Caught, Nature};
-use results::text::shorten;
 use serde_json::{Value as Json, json};
 
 use super::faults::OfTrial;
 use super::{Refusal, Session, refuse};
-use crate::engine::test_link::protocol::ReportedFailure;
+use crate::engine::test_link::protocol::{ReportedFailure, Spelling};
 use crate::faults::call_links::is_of_client;
 use crate::faults::runner::journal::Mark;
 use agenda::Strike;
@@ -37,7 +36,6 @@ const VARIABLE: &str = "STORMGLASS_CALL";
 /// A trial hangs if it takes longer than this, and as many times the first one.
 const HANG_MARGIN: Duration = Duration::from_secs(10);
 const HANG_FACTOR: u32 = 10;
-const MAX_FULL_FORM_CHARS: usize = 100;
 
 pub(super) struct EachCall {
     pub(super) sweep: Sweep,
@@ -117,16 +115,15 @@ impl Session<'_> {
     pub(super) async fn enter_block(
         &self,
         faults: Option<&str>,
-        full_form: Option<&str>,
+        spelling: Spelling,
     ) -> Result<Json, Refusal> {
         if self.state.borrow().test.is_none() {
             return refuse("only a test can try each call; move the block into one");
         }
         let selection =
             faults.map(Selection::parse).transpose().or_else(|error| refuse(error.to_string()))?;
-        let full_form = full_form.map(|text| shorten(text, MAX_FULL_FORM_CHARS));
         let sweep =
-            Sweep::new(selection.unwrap_or_default(), chosen_point()?, full_form, self.plan.recovery_limit);
+            Sweep::new(selection.unwrap_or_default(), chosen_point()?, spelling, self.plan.recovery_limit);
         let first = EachCall { sweep, block: None, began: self.recorder.now(), limit: None };
         if self.state.borrow_mut().each_call.get_or_insert(first).block.is_some() {
             return refuse("a test can try the calls of only one block; split the test");

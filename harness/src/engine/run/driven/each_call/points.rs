@@ -9,7 +9,7 @@ use crate::faults::call_links::CallLinks;
 pub(super) const MAX_POINTS: usize = 200;
 /// In a block with more calls, equal ones count as a loop.
 const FEW_CALLS: usize = 50;
-/// Of the calls of a loop, these and the last one are tried.
+/// Of the calls of a loop, these and the last one come first, in case the limit of points is reached.
 const FIRST_OF_LOOP: usize = 5;
 /// Drivers send these statements by themselves, but the later ones of an application can depend on them, and a query of
 /// the catalog can call a function that writes.
@@ -73,7 +73,7 @@ pub(super) struct Setting<'a> {
     pub(super) links: &'a CallLinks,
     /// Whether nodes without a role are different services, and no cluster.
     pub(super) are_apart: bool,
-    /// Whether the test has chosen no faults. It then gets no points at handshakes, or in the middle of a loop.
+    /// Whether the test has chosen no faults. It then gets no points at handshakes.
     pub(super) is_bare: bool,
     /// The points of earlier trials.
     pub(super) known: &'a [CallPoint],
@@ -109,16 +109,8 @@ pub(super) fn of(calls: &[Caught], omitted: u64, setting: &Setting<'_>) -> Found
             continue;
         }
         let is_in_loop = is_long && earlier >= FIRST_OF_LOOP && bare[at + 1..].contains(point);
-        if is_in_loop && (is_bare || in_loops.len() > MAX_POINTS) {
+        if is_in_loop && in_loops.len() > MAX_POINTS {
             continue;
-        }
-        if is_bare && is_long && earlier > FIRST_OF_LOOP {
-            let name = &point.name;
-            found.warnings.push(format!(
-                "not tried: calls {} to {earlier} of the {} named `{name}`",
-                FIRST_OF_LOOP + 1,
-                earlier + 1
-            ));
         }
         let mut point = point.clone();
         // A name that the first trial did not have may hold a value, and differ again in the next.

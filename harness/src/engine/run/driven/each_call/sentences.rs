@@ -12,11 +12,11 @@ use super::kinds::{Attempt, Kind};
 use super::points::verb_of;
 use super::sweep::{Ending, Struck, Sweep, Unprovoked};
 use crate::engine::flags::shell::quote;
+use crate::engine::test_link::protocol::Spelling;
 
 const RESET: &str = "let each trial begin with fresh data and caches";
 const SWITCHED_OFF: &str =
     "that fault may have switched the code off, as with a lock that stays or a cache that is given up";
-const FULL_FORM: &str = "the faults \"all\"";
 const MAX_NAMED: usize = 5;
 const MAX_MESSAGE_CHARS: usize = 200;
 
@@ -88,7 +88,30 @@ impl Sweep {
 
     /// Returns the lines on the failures that the faults have caused.
     pub(in crate::engine::run::driven) fn findings(&self) -> Vec<String> {
-        [self.failed_trials(), self.lasting_damage()].concat()
+        [self.failed_trials(), self.lasting_damage(), self.widening()].concat()
+    }
+
+    /// Explains a failure under faults that the test has not named. Only its author knows what an error may leave undone.
+    fn widening(&self) -> Vec<String> {
+        if !self.is_widened || self.blamed().is_none() {
+            return Vec::new();
+        }
+        let mut lines = vec![
+            "the driver or your code absorbed every reset, so the other faults were tried too".to_owned(),
+        ];
+        let has_failed_after_error = |struck: &Struck| {
+            struck.trial.error.is_some()
+                && matches!(struck.trial.ending, Ending::Failed { is_crash: false, .. })
+        };
+        if self.failures.iter().any(has_failed_after_error) {
+            let Spelling { succeeded, resets_only } = &self.spelling;
+            lines.push(format!(
+                "the test failed after an error had ended its block, so either data was lost or the test demands too \
+                 much; in the second case, demand the block's work only if `{succeeded}`, or try resets alone with \
+                 `{resets_only}`"
+            ));
+        }
+        lines
     }
 
     /// The failures at neighbouring points are one.
@@ -197,10 +220,6 @@ impl Sweep {
             && self.obstacle().is_none()
     }
 
-    fn errors(&self) -> usize {
-        self.agenda.tried.iter().filter(|tried| tried.strike.as_ref().is_some_and(|it| it.has_error)).count()
-    }
-
     /// None of these fails a test, also not with `strict`.
     pub(in crate::engine::run::driven) fn warnings(&self) -> Vec<String> {
         let mut unreached = self.agenda.unreached();
@@ -213,7 +232,6 @@ impl Sweep {
         if let Some(chosen) = &self.agenda.chosen {
             warnings.push(format!("{VARIABLE} is set, so only `{chosen}` was tried"));
         } else if self.has_passed() {
-            warnings.extend(self.absorbed());
             warnings.extend(self.passing_damage());
             if let Some(attempt) = &self.switched_off_by {
                 warnings.push(format!(
@@ -233,17 +251,6 @@ impl Sweep {
             after.as_ref()?.attempt,
             trial.ending.summary()
         ))
-    }
-
-    fn absorbed(&self) -> Option<String> {
-        let has_fault = self.agenda.struck().next().is_some();
-        let full_form = self.full_form.as_deref().unwrap_or(FULL_FORM);
-        (self.agenda.selection.is_bare && has_fault && self.errors() == 0).then(|| {
-            format!(
-                "no fault ended the block with an error, so the driver or your code has absorbed them all; to exhaust \
-                 its retries, use {full_form}"
-            )
-        })
     }
 
     /// A test that sets a bound knows that its code may wait.

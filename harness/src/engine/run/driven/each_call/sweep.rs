@@ -10,6 +10,7 @@ use super::agenda::{Agenda, Strike, Tried};
 use super::backoff::Backoff;
 use super::kinds::{Attempt, Chosen, Kind, Selection};
 use super::points::Found;
+use crate::engine::test_link::protocol::Spelling;
 
 /// A lasting fault adds so many of its bounds, because a driver that backs off may then sleep as long again.
 const HANG_BOUNDS: u32 = 2;
@@ -75,8 +76,9 @@ pub(in crate::engine::run::driven) struct Sweep {
     pub(super) new_names: BTreeMap<String, usize>,
     /// The names of the writes that trials without a fault have made after their block.
     pub(super) later_writes: BTreeSet<String>,
-    /// How the test's library asks for all faults.
-    pub(super) full_form: Option<String>,
+    pub(super) spelling: Spelling,
+    /// Whether it has gone on to faults that the test has not named.
+    pub(super) is_widened: bool,
     trials: usize,
     latest: Option<Struck>,
     /// Whether that trial has failed, and no control has passed since.
@@ -105,10 +107,10 @@ impl Sweep {
     pub(super) fn new(
         selection: Selection,
         chosen: Option<Chosen>,
-        full_form: Option<String>,
+        spelling: Spelling,
         healing_limit: Duration,
     ) -> Self {
-        Sweep { agenda: Agenda::new(selection, chosen), full_form, healing_limit, ..Sweep::default() }
+        Sweep { agenda: Agenda::new(selection, chosen), spelling, healing_limit, ..Sweep::default() }
     }
 
     /// Returns the fault of the current trial.
@@ -189,7 +191,7 @@ impl Sweep {
             Ending::Failed { .. } => self.phase = Phase::Control,
             // Under the next fault, an error that is due to this one would end the block unnoticed.
             Ending::Passed if struck.trial.error.is_some() && !is_bare => self.phase = Phase::Control,
-            Ending::Passed => self.phase = self.next_point().unwrap_or_else(|| self.last_phase()),
+            Ending::Passed => self.phase = self.next_point().unwrap_or(Phase::Control),
         }
         self.is_suspect = struck.trial.ending != Ending::Passed;
         self.latest = Some(struck);
@@ -205,7 +207,7 @@ impl Sweep {
         } else if is_suspect {
             self.failures.extend(self.latest.clone());
         }
-        self.phase = self.next_point().unwrap_or(Phase::Done);
+        self.phase = self.next_point().or_else(|| self.widen()).unwrap_or(Phase::Done);
     }
 
     /// A lease expires and a circuit breaker closes by itself, so the test gets further trials, with longer pauses.
@@ -229,7 +231,7 @@ impl Sweep {
         // An answer without a length is never cut.
         let was_steady = attempt.kind != Kind::Cut && self.steady.contains(&attempt.point);
         if let Some(latest) = self.latest.as_ref().filter(|_| was_steady && self.switched_off_by.is_none()) {
-            if !self.agenda.selection.is_bare && self.backoff.lengthen(self.healing_limit) {
+            if self.backoff.lengthen(self.healing_limit) {
                 self.agenda.repeat();
                 self.phase = self.next_point().unwrap_or(Phase::Done);
                 return;
@@ -244,10 +246,23 @@ impl Sweep {
         self.agenda.next(failed_kind).map(Phase::AtPoint)
     }
 
-    /// A bare sweep of version 0.6 had no last control after a missed point, and may take only one trial more.
-    fn last_phase(&self) -> Phase {
-        let has_missed = self.agenda.tried.iter().any(|tried| tried.strike.is_none());
-        if self.agenda.selection.is_bare && has_missed { Phase::Done } else { Phase::Control }
+    /// A driver that retries hides every reset from the code, which only the other faults then test.
+    fn widen(&mut self) -> Option<Phase> {
+        let is_bare = self.agenda.selection.is_bare && self.agenda.chosen.is_none();
+        let has_struck = self.agenda.struck().next().is_some();
+        let has_absorbed_all = has_struck && self.errors() == 0 && self.failures.is_empty();
+        if !is_bare || !has_absorbed_all {
+            return None;
+        }
+        self.agenda.selection = Selection::all();
+        self.is_widened = true;
+        self.next_point()
+    }
+
+    /// Returns the number of faults that have ended the block with an error.
+    pub(super) fn errors(&self) -> usize {
+        let strikes = self.agenda.tried.iter().filter_map(|tried| tried.strike.as_ref());
+        strikes.filter(|strike| strike.has_error).count()
     }
 
     /// Returns the first trial whose fault has made the test fail, at once or later.

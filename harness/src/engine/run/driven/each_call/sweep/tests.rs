@@ -7,13 +7,13 @@ fn trial(ending: Ending, strike: Option<Strike>) -> Trial {
 }
 
 /// Each letter is a trial: it passes, passes after an error, fails, hangs, misses its point, or fails before it. A
-/// capital letter fails because an error has left its block.
+/// capital letter fails after an error has left its block.
 fn after_with(selection: Selection, trials: &str) -> Sweep {
     after_waiting(selection, Duration::ZERO, trials)
 }
 
 fn after_waiting(selection: Selection, healing_limit: Duration, trials: &str) -> Sweep {
-    let mut sweep = Sweep::new(selection, None, None, healing_limit);
+    let mut sweep = Sweep::new(selection, None, Spelling::default(), healing_limit);
     let points = ["A", "B", "C", "D"].map(|name| CallPoint { name: name.to_owned(), ..CallPoint::any() });
     let found = Found { writes: points[3..].into(), points: points.into(), ..Found::default() };
     for (at, letter) in trials.char_indices() {
@@ -56,7 +56,7 @@ fn neighbouring_failures_are_one_after_their_controls() {
     assert_eq!((sweep.shown_trial(), sweep.obstacle(), sweep.summary()), (Some(3), None, None));
     assert_eq!(sweep.warnings(), ["not reached: `before:call(D)`"]);
     assert!(sweep.missed_writes().is_some_and(|text| text.contains("call(D)")));
-    assert_eq!(after("ppmppp").missed_writes(), None);
+    assert_eq!(after("ppmeppp").missed_writes(), None);
 }
 
 #[test]
@@ -83,10 +83,24 @@ fn old_data_or_no_strike_is_neither_a_finding_nor_a_pass() {
 }
 
 #[test]
-fn only_a_bare_sweep_whose_faults_were_all_absorbed_names_the_full_form() {
-    assert!(after("ppppppp").warnings()[0].contains("\"all\""));
-    assert!(after("pppeppp").warnings().is_empty());
-    assert!(after_with(Selection::parse("reset").unwrap(), "ppppppp").warnings().is_empty());
+fn only_a_bare_sweep_whose_resets_were_all_absorbed_goes_on_to_the_other_faults() {
+    let summary = after(&"p".repeat(16)).summary().unwrap();
+    assert!(summary.contains("12 faults") && summary.contains("4 outage"), "{summary}");
+    for sweep in [after("pppeppp"), after_with(Selection::parse("reset").unwrap(), "ppppppp")] {
+        assert!(sweep.summary().is_some_and(|summary| summary.contains("(4 reset)")));
+        assert!(sweep.warnings().is_empty());
+    }
+}
+
+#[test]
+fn a_failure_under_a_fault_that_the_test_has_not_named_has_both_remedies_if_its_block_had_an_error() {
+    for (failure, has_remedies) in [('F', true), ('f', false)] {
+        let findings = after(&format!("ppppppp{failure}ppppp")).findings().join("\n");
+        assert!(findings.contains("absorbed every reset"), "{findings}");
+        for remedy in ["`block.succeeded`", r#"`faults="reset"`"#] {
+            assert_eq!(findings.contains(remedy), has_remedies, "{findings}");
+        }
+    }
 }
 
 #[test]
@@ -116,7 +130,7 @@ fn a_reconnection_that_never_came_is_not_claimed() {
 #[test]
 fn damage_that_ends_within_the_limit_is_no_finding_and_the_trial_that_met_it_is_repeated() {
     let limit = Duration::from_secs(3);
-    for trials in ["pppBFppppp", "pppFFppppp"] {
+    for trials in ["ppeBFppppp", "ppeFFppppp"] {
         let sweep = after_waiting(Selection::default(), limit, trials);
         assert!(sweep.summary().is_some_and(|it| it.contains("4 faults")), "{trials}");
         assert!(sweep.warnings().iter().any(|it| it.contains("then worked again")), "{trials}");
@@ -128,8 +142,10 @@ fn damage_that_ends_within_the_limit_is_no_finding_and_the_trial_that_met_it_is_
 #[test]
 fn calls_that_a_fault_has_switched_off_are_awaited_once() {
     let resets = || Selection::parse("reset").unwrap();
-    let returned = after_waiting(resets(), Duration::from_secs(3), "pppmmpppp");
-    assert_eq!((returned.agenda.struck().count(), returned.warnings()), (4, Vec::new()));
+    for selection in [resets(), Selection::default()] {
+        let returned = after_waiting(selection, Duration::from_secs(3), "ppemmpppp");
+        assert_eq!((returned.agenda.struck().count(), returned.warnings()), (4, Vec::new()));
+    }
     let gone = after_waiting(resets(), Duration::from_secs(3), "pppmmmmm");
     assert!(gone.warnings()[1].starts_with("after `before:call(A)`, the block no longer made"));
     assert!(gone.missed_writes().is_some_and(|text| text.starts_with("no trial after `before:call(A)`")));
