@@ -16,6 +16,7 @@ pub use crate::evidence::claims::counted_log;
 pub use crate::evidence::claims::delivery::DeliverySeen;
 pub use crate::evidence::claims::long_list::FailingList;
 pub use crate::evidence::claims::parts::Demands;
+pub use crate::evidence::conflicts::{Access, Conflicts};
 pub use crate::evidence::ledger::Ledger;
 pub use crate::evidence::overload::{overload_in, sheds_load};
 pub use crate::evidence::redundancy::Redundancy;
@@ -51,6 +52,7 @@ pub use crate::outputs::power_failures::power_failures;
 pub use crate::outputs::summary::markdown::fenced;
 pub use crate::record::check_results::{ENDED_AT_PROOF, OUT_OF_TIME};
 pub use crate::record::clients::{ClientsEvent, Overload};
+pub use crate::record::conflict::{Conflict, NoConflictEvent};
 pub use crate::record::crash_cause::{
     CLIENT_PROGRAM, Circumstances, CrashCause, Endings, ExitEvent, Exposure, ProtocolMistake,
 };

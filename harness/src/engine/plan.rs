@@ -324,6 +324,8 @@ impl Plan {
             has_jobs: workload.requires().contains(&Capability::Jobs),
             has_locks: workload.operations().iter().any(|operation| operation.name() == "acquire"),
             has_scenarios: scenarios.is_some(),
+            may_withhold_writes: custom.is_none()
+                && workload::may_withhold_writes(workload.as_ref(), &settings, &limits),
             is_running: false,
             fault_files: &args.fault_file,
             schedule: args.replayed.as_ref(),

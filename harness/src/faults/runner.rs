@@ -77,6 +77,7 @@ mod turns;
 mod uptime;
 pub(crate) mod variations;
 mod watchers;
+mod withholding;
 mod write_points;
 
 use std::collections::BTreeMap;
@@ -121,7 +122,7 @@ pub(crate) use first_start::FirstStart;
 use job_gate::JobGate;
 pub(crate) use kept_data::{KEPT_DATA, copy_data};
 use link_faults::LinkFaults;
-pub(crate) use load::{Delays, LoadStatus};
+pub(crate) use load::{Delays, Handover, LoadStatus};
 use membership::Members;
 pub(crate) use membership::preparation::{Rehearsal, rehearse_membership};
 use named_processes::NamedProcesses;

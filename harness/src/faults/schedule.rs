@@ -91,6 +91,9 @@ pub(crate) struct Step {
     /// If it is not 0, the clients send nothing during the fault, and for this long before and after it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) idle_ms: u64,
+    /// Whether the primary finishes its writes before the fault, and gets only reads until a successor has taken one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) withholds_writes: bool,
     /// Whether to copy the data of the stopped servers, as the fault has left it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) keep_data: bool,
@@ -124,6 +127,7 @@ impl Step {
             awaits_recovery: false,
             first_round_rank: None,
             idle_ms: 0,
+            withholds_writes: false,
             keep_data: false,
             among: None,
             fault,

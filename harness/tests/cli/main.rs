@@ -26,6 +26,7 @@
 //! | `fault_effects` | syncs that the kernel hides, faults that touch nothing, and crashes during commands |
 //! | `data_loss` | wipes, a Redis server without its Sentinel, resharding, and new members of NATS |
 //! | `pacing` | when faults begin, and which of them count |
+//! | `conflicts` | clients that never meet, and writes that hide a stale read |
 //! | `held_links` | held links and messages, and triggers on the links |
 //! | `client_partitions` | partitions that cut off clients |
 //! | `client_programs` | runs with a client program |
@@ -124,6 +125,7 @@ mod signals;
 mod simulation;
 // The scenario that kills the controller is unused here, because `signals` covers it in more detail.
 mod built_in_workloads;
+mod conflicts;
 mod consumer_groups;
 mod environment;
 #[allow(dead_code)]

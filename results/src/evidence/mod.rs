@@ -5,6 +5,7 @@
 //! | `ledger` | **start here**: the one fold over a history, which gives what each part has answered |
 //! | `claims` | what those answers show, and what a run still needs to ask |
 //! | `service` | the same answers with hindsight: outages and latencies |
+//! | `conflicts` | whether the clients met the conflict that their guarantee is about |
 //! | `redundancy` | whether running servers could survive as many failures as before |
 //! | `slots` | the slots of a cluster that have moved |
 //! | `sample` | whether one share of failures is worse than another |
@@ -18,6 +19,7 @@
 
 pub(crate) mod answers;
 pub(crate) mod claims;
+pub(crate) mod conflicts;
 pub(crate) mod ledger;
 pub(crate) mod measure;
 pub(crate) mod overload;

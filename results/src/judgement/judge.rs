@@ -14,9 +14,9 @@ use super::rules::coverage::{self, Requirements};
 use super::rules::progress::Service;
 use super::rules::room::{self, Room};
 use super::rules::{
-    assertions, availability, broken_rules, capped_list, corrupt_answers, crashes, diverged_members,
-    early_end, fault_effect, final_reads, incomplete, interference, invariants, late_data, limits,
-    log_errors, old_data, recovery, replaced_clients, replicas, stranded_jobs, timeouts, unfinished,
+    assertions, availability, broken_rules, capped_list, conflict, corrupt_answers, crashes,
+    diverged_members, early_end, fault_effect, final_reads, incomplete, interference, invariants, late_data,
+    limits, log_errors, old_data, recovery, replaced_clients, replicas, stranded_jobs, timeouts, unfinished,
     unfit_answers, unobserved_sync, unreadable_lines, unsettled, user_tests, witness_keys,
 };
 use crate::record::check_results::{CheckerResult, CheckerResults, HARNESS, SERVICE};
@@ -80,6 +80,7 @@ pub fn judge(record: Record<'_>, mut checked: CheckerResults) -> RunResults {
     if record.is_run {
         doubts.extend(untested(&record, &plan, &mut coverage));
     }
+    conflict::refine(history, log, &plan, &mut coverage);
     // The first `unknown` becomes the reason for the verdict. These results go before the checkers'
     // because they are the underlying cause.
     let first_unknown = checked.0.iter().position(|(_, result)| result.verdict == Verdict::Unknown);

@@ -96,7 +96,7 @@ impl FailureKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Gap {
-    /// Too few operations succeeded, in all or under a fault.
+    /// Too few operations succeeded, in all, under a fault or in conflict with each other.
     FewOperations,
     /// One kind of operation never succeeded.
     OperationWithoutSuccess,

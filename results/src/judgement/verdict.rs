@@ -229,6 +229,7 @@ mod tests {
             reason: "COVERAGE.".to_owned(),
             operations: OperationCounts::default(),
             faults: Vec::new(),
+            missing_conflict: None,
         };
         let recovery = Recovery { recovered, seconds: Some(30.0), reason: String::new() };
         compose(&checkers, &coverage, &recovery, error)

@@ -3,6 +3,8 @@
 use checkers::{History, OpStatus};
 use serde::{Deserialize, Serialize};
 
+use super::conflict::Conflict;
+
 /// Set in the evidence sample of partitions if none of them separated servers from each other.
 pub(crate) const ONLY_CLIENTS: &str = "only_clients";
 
@@ -12,7 +14,8 @@ pub(crate) const ONLY_CLIENTS: &str = "only_clients";
 pub enum CoverageVerdict {
     /// The run met all [`Requirements`](crate::coverage::Requirements).
     Sufficient,
-    /// Coverage was insufficient: too few operations succeeded, or a requested fault tested nothing.
+    /// Coverage was insufficient: too few operations succeeded, a requested fault tested nothing, or the
+    /// clients never met.
     Thin,
 }
 
@@ -92,4 +95,7 @@ pub struct Coverage {
     pub operations: OperationCounts,
     /// The requested fault classes in order, followed by any others that occurred.
     pub faults: Vec<FaultCoverage>,
+    /// The conflict that the guarantee is about, if the clients never met it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_conflict: Option<Conflict>,
 }

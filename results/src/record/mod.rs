@@ -6,7 +6,7 @@
 //! | `stored_plan`, `context`, `expectation` | `plan.json` |
 //! | `nemesis` | faults, phases and crashes, read from the history |
 //! | `crash_cause`, `early_end`, `start_failure` | why a server or a run ended |
-//! | `experiments`, `failure_events`, `final_wait`, `late_steps`, `longer_wait`, `old_data`, `reader`, `recovery_wait`, `room`, `stalls`, `topology`, `user_tests`, `witness_keys` | further events of the history |
+//! | `conflict`, `experiments`, `failure_events`, `final_wait`, `late_steps`, `longer_wait`, `old_data`, `reader`, `recovery_wait`, `room`, `stalls`, `topology`, `user_tests`, `witness_keys` | further events of the history |
 //! | `deployment` | the images, commands, volumes and settings of containers |
 //! | `server_events` | the silences, restarts and changes of role of servers that have other users |
 //! | `system_state` | their state before a run and after it |
@@ -22,6 +22,7 @@
 pub(crate) mod addresses;
 pub(crate) mod check_results;
 pub(crate) mod clients;
+pub(crate) mod conflict;
 pub(crate) mod context;
 pub(crate) mod control;
 pub(crate) mod coverage;

@@ -4,6 +4,7 @@
 //! knows is thus decided by `--opt behavior` alone, and not by the timing of messages.
 
 mod client;
+mod failover;
 mod following;
 mod server;
 

@@ -45,6 +45,7 @@ behaviors! {
     NeverFinishes "never-finishes" "leaves some distributed transactions undecided",
     DeposedPrimary "deposed-primary" "has a former primary that keeps its role for 1 s, reads old data and lets writes hang",
     SkipsMessages "skips-messages" "moves a consumer group past messages that it has not received",
+    BlockedPrimary "blocked-primary" "has a primary that reads old data for 1 s after a cut has deposed it, but not while a write waits",
 }
 
 impl Behavior {
@@ -70,7 +71,12 @@ impl Behavior {
 
     /// Returns whether a store of one node is correct despite this behavior.
     pub fn needs_replicas(self) -> bool {
-        use Behavior::{DeposedPrimary, EmptyNode, LaggingReplica, NeverReplicates, StaleNode};
-        matches!(self, LaggingReplica | NeverReplicates | EmptyNode | StaleNode | DeposedPrimary)
+        use Behavior::{
+            BlockedPrimary, DeposedPrimary, EmptyNode, LaggingReplica, NeverReplicates, StaleNode,
+        };
+        matches!(
+            self,
+            LaggingReplica | NeverReplicates | EmptyNode | StaleNode | DeposedPrimary | BlockedPrimary
+        )
     }
 }

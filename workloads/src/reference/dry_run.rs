@@ -126,10 +126,17 @@ impl DryRun {
 }
 
 /// Returns the broken stores that only a checker can detect. Every run notices a store that stops answering. A
-/// deposed primary needs clients that follow the primary, and skipped messages need a consumer group.
+/// deposed primary needs clients that follow the primary, a blocked one needs a cut, and skipped messages need a
+/// consumer group.
 pub(crate) fn broken() -> impl Iterator<Item = Behavior> {
     let needs_run = |it: &Behavior| {
-        matches!(it, Behavior::StopsAnswering | Behavior::DeposedPrimary | Behavior::SkipsMessages)
+        matches!(
+            it,
+            Behavior::StopsAnswering
+                | Behavior::DeposedPrimary
+                | Behavior::BlockedPrimary
+                | Behavior::SkipsMessages
+        )
     };
     Behavior::ALL.iter().copied().filter(move |it| it.is_broken() && !needs_run(it))
 }

@@ -25,5 +25,5 @@ mod workers;
 pub use behavior::Behavior;
 pub use dry_run::{Detection, detections};
 pub use request::{Request, is_read};
-pub use store::{Answer, IS_PRIMARY, Store};
+pub use store::{Answer, ELECTION, IS_PRIMARY, LOST_PRIMARY, OVERLAP, Store};
 pub use workers::REPORTS;

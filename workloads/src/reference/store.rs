@@ -17,6 +17,10 @@ use crate::client::{Op, Outcome};
 
 /// The request that asks a node whether it is the primary.
 pub const IS_PRIMARY: &str = "is-primary";
+/// The request with which the successor of a blocked primary reports that it no longer hears it.
+pub const LOST_PRIMARY: &str = "lost-primary";
+/// The time from that report until the successor takes changes.
+pub const ELECTION: Duration = Duration::from_millis(300);
 
 /// One in this many changes is affected. It is a prime, because workloads send their requests in small cycles.
 const ONE_IN: u64 = 7;
@@ -25,7 +29,7 @@ const HEALTHY_FOR: u64 = 20;
 /// It exceeds every default of `settle`, but not that of `--recovery-limit`.
 const LAG: Duration = Duration::from_secs(12);
 /// How long a deposed primary keeps its role.
-const OVERLAP: Duration = Duration::from_secs(1);
+pub const OVERLAP: Duration = Duration::from_secs(1);
 const LATEST_REQUEST_SECONDS: u64 = 8;
 const LEASES_KEPT: u32 = 5;
 const REVISIONS_KEPT: usize = 3;
@@ -85,6 +89,8 @@ pub struct Store {
     primary: usize,
     /// When the odd node learns that it was deposed. It is the primary until this is set.
     resigns_at: Option<Duration>,
+    /// Whether a change waits at the deposed primary.
+    has_waiting_change: bool,
     /// What happens at each time, in order.
     later: BTreeMap<Duration, Vec<Later>>,
     /// The requests to apply again, each after the number of changes at which that happens.
@@ -107,6 +113,7 @@ impl Store {
             odd: odd % nodes,
             primary: (odd + 1) % nodes,
             resigns_at: None,
+            has_waiting_change: false,
             later: BTreeMap::new(),
             repeats: VecDeque::new(),
             requests: 0,
@@ -139,6 +146,10 @@ impl Store {
         if request.op.f == IS_PRIMARY {
             return Answer::ok(Value::Bool(self.claims_role(request)));
         }
+        if request.op.f == LOST_PRIMARY {
+            self.resigns_at.get_or_insert(request.now + ELECTION + OVERLAP);
+            return Answer::NONE;
+        }
         if !self.adds_amounts {
             return self.respond(request);
         }
@@ -160,8 +171,14 @@ impl Store {
             return Answer::ok(new.map(|(_, report)| to_value(report)).collect());
         }
         self.requests += 1;
-        if let Some(left) = self.overlap_left(request).filter(|_| !is_read(request.op)) {
+        let is_change = !is_read(request.op);
+        let is_blocked = self.behavior == Behavior::BlockedPrimary && self.has_waiting_change;
+        if let Some(left) = self.overlap_left(request).filter(|_| is_change || is_blocked) {
+            self.has_waiting_change = true;
             return Answer { delay: left, ..Answer::fail("no longer the primary") };
+        }
+        if is_change && self.resigns_at.is_some_and(|time| request.now + OVERLAP < time) {
+            return Answer::fail("no node is the primary");
         }
         match request.op.f.as_str() {
             _ if self.behavior == Behavior::StopsAnswering && self.requests > HEALTHY_FOR => Answer::NONE,
@@ -197,7 +214,9 @@ impl Store {
     fn replica_of(&self, request: &Request<'_>) -> usize {
         match self.behavior {
             Behavior::NeverReplicates => request.node % self.replicas.len(),
-            Behavior::DeposedPrimary if self.overlap_left(request).is_none() => self.primary,
+            Behavior::DeposedPrimary | Behavior::BlockedPrimary if self.overlap_left(request).is_none() => {
+                self.primary
+            }
             other if other.needs_replicas() && request.node == self.odd && is_read(request.op) => self.odd,
             _ => self.primary,
         }
@@ -241,6 +260,7 @@ impl Store {
                 self.apply(self.odd, &changes);
                 self.resigns_at = (count == HEALTHY_FOR).then_some(now + OVERLAP);
             }
+            (Behavior::BlockedPrimary, _) if self.resigns_at.is_none() => self.apply(self.odd, &changes),
             (Behavior::LaggingReplica, _) => {
                 changes.iter().for_each(|change| self.defer(now + LAG, self.odd, change.clone()));
             }

@@ -100,6 +100,7 @@ impl Schedule {
             step.first_round_rank = built.first_round_rank;
             step.effect_within_ms = built.effect_within_ms;
             step.idle_ms = built.idle_ms;
+            step.withholds_writes = built.withholds_writes;
         }
         schedule.steps.extend(whole.steps.iter().filter(|step| released((*step).clone()).is_none()).cloned());
         schedule.sort();

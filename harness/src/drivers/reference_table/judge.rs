@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use checkers::{Event, History, jsonl};
 use machines::interrupt::Interrupt;
+use network::Partition;
 use results::run_results::RunResults;
 use results::store::file;
 use results::suite::SuiteRun;
@@ -15,6 +16,8 @@ use crate::commands::check::results_of;
 use crate::drivers::failure_search::scenario::Scenario;
 use crate::engine::perform::Performed;
 use crate::engine::perform::in_memory::perform_in_memory;
+use crate::faults::spec::CUSTOM;
+use crate::faults::{Fault, Step};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) struct Setup {
@@ -22,6 +25,27 @@ pub(super) struct Setup {
     /// `None` is the default.
     pub(super) rate: Option<u32>,
     pub(super) odd_node: u32,
+}
+
+/// A run beside those of the setups. The first lines of `table.txt` describe each.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Occasion {
+    OneClient,
+    LowRate,
+    Cut,
+    CutForReads,
+}
+
+impl Occasion {
+    pub(super) fn named(word: &str) -> Option<Self> {
+        match word {
+            "one-client" => Some(Occasion::OneClient),
+            "low-rate" => Some(Occasion::LowRate),
+            "cut" => Some(Occasion::Cut),
+            "cut-for-reads" => Some(Occasion::CutForReads),
+            _ => None,
+        }
+    }
 }
 
 #[derive(PartialEq, Eq)]
@@ -63,7 +87,42 @@ pub(super) enum Way {
     File,
 }
 
+fn workload_of(section: &Section) -> Vec<String> {
+    let mut workload: Vec<String> = section.heading.split(' ').map(str::to_owned).collect();
+    if workload[0].ends_with(".toml") {
+        workload[0] = format!("{DIR}/{}", workload[0]);
+    }
+    workload
+}
+
 impl Judged {
+    pub(super) fn on(occasion: Occasion, section: &Section, behavior: Behavior) -> Self {
+        let load = match occasion {
+            Occasion::OneClient => "-n 1 -c 1 -r 100 -t 3s",
+            Occasion::LowRate => "-n 1 -c 2 -r 2 -t 1s --min-operations 24",
+            Occasion::Cut | Occasion::CutForReads => "-n 3 -c 6 -r 100 -t 4s",
+        };
+        let flags =
+            format!("reference --backend simulated -f none --opt behavior={} {load} -w", behavior.name());
+        let workload = workload_of(section);
+        let words: Vec<String> =
+            flags.split(' ').map(str::to_owned).chain(workload.iter().cloned()).collect();
+        let command = format!("{occasion:?}: stormglass run {}", words.join(" "));
+        let mut scenario = Scenario::parse(&words).unwrap();
+        if matches!(occasion, Occasion::Cut | Occasion::CutForReads) {
+            let sides = ["n2".to_owned(), "n3".to_owned()];
+            let grudge = Some(Partition::isolate(&sides[..1], &sides));
+            let cut = Step::new(0, 500, 2500, Fault::Partition { kind: CUSTOM.to_owned(), grudge });
+            scenario = scenario
+                .with_steps(vec![Step { withholds_writes: occasion == Occasion::CutForReads, ..cut }]);
+        }
+        let mut plan = scenario.plan().unwrap_or_else(|error| panic!("{command}: {error}"));
+        // Only a real run provokes a conflict.
+        plan.gathers_evidence = occasion == Occasion::LowRate;
+        let Performed { history, checked, .. } = perform_in_memory(&plan, &Interrupt::default()).unwrap();
+        Judged { command, results: checked.results, history, workload }
+    }
+
     /// Simulates a run of about 150 operations, with the time limits that the behavior `timed` needs.
     pub(super) fn of(
         (section, promise): (&Section, Option<&str>),
@@ -71,10 +130,7 @@ impl Judged {
         timed: Behavior,
         Setup { nodes, rate, odd_node }: Setup,
     ) -> Self {
-        let mut workload: Vec<String> = section.heading.split(' ').map(str::to_owned).collect();
-        if workload[0].ends_with(".toml") {
-            workload[0] = format!("{DIR}/{}", workload[0]);
-        }
+        let mut workload = workload_of(section);
         workload.extend(promise.map(|promise| format!("--opt=promise={promise}")));
         let waits = section.heading.contains("lock")
             || matches!(timed, Behavior::NoIsolation | Behavior::LateRequests);

@@ -17,7 +17,7 @@ use std::sync::Mutex;
 
 use workloads::internal::reference::Behavior;
 
-use judge::{Judged, Setup, Verdict, Way};
+use judge::{Judged, Occasion, Setup, Verdict, Way};
 use table::{Expected, Section};
 
 /// Each rate on one and on three nodes. Each of three nodes is the odd one once, so that its final read is once the
@@ -158,6 +158,26 @@ fn every_workload_judges_every_reference_store_as_the_table_says() {
     let mut found = found.into_inner().unwrap();
     found.sort();
     assert!(found.is_empty(), "{} verdicts differ:\n{}", found.len(), found.join("\n"));
+}
+
+#[test]
+fn further_runs_with_and_without_a_conflict_end_as_the_table_says() {
+    let mut found = Vec::new();
+    for section in &table::read() {
+        for (occasion, behavior, expected) in section.occasions() {
+            let run = Judged::on(occasion, section, behavior);
+            let verdict = Verdict::of(&run.results);
+            let lacks_conflict = run.results.coverage.missing_conflict.is_some();
+            let is_right = expected.matches(&verdict) && lacks_conflict == (occasion == Occasion::OneClient);
+            if !is_right || Verdict::of(&run.check(Way::Run, None).unwrap()) != verdict {
+                found.push(format!(
+                    "{} | {verdict} | expected {expected:?} | {}",
+                    run.command, run.results.reason
+                ));
+            }
+        }
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]

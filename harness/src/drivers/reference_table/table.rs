@@ -4,7 +4,7 @@ use checkers::registry::TRANSACTION_CONSISTENCY;
 use results::compose::exit_code;
 use workloads::internal::reference::Behavior;
 
-use super::judge::Verdict;
+use super::judge::{Occasion, Verdict};
 
 pub(super) const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/drivers/reference_table");
 const DEFAULT_LEVEL: &str = "strict-serializable";
@@ -114,6 +114,14 @@ impl Section {
             "levels" => levels().into_iter().map(Some).collect(),
             names => names.split_whitespace().map(Some).collect(),
         }
+    }
+
+    /// Returns the lines that are about a further run.
+    pub(super) fn occasions(&self) -> impl Iterator<Item = (Occasion, Behavior, Expected<'_>)> {
+        let rules = self.rules.iter().filter_map(|rule| Some((Occasion::named(&rule.promises)?, rule)));
+        rules.flat_map(|(occasion, rule)| {
+            rule.behaviors.iter().map(move |behavior| (occasion, *behavior, Expected::of(&rule.result)))
+        })
     }
 
     /// Returns the result on three nodes.

@@ -13,6 +13,8 @@
 //! | `bursts`, `lockout` | open many new connections at once; back off from a limit that those have met |
 //! | `rate` | applies `--rate` after the load |
 //! | `backlog` | holds the load back for workers |
+//! | `withheld` | keeps changes away from a primary that is cut off |
+//! | `provocation` | makes the clients meet, if they have not by the end of the load |
 //! | `releases` | lets the holders of a lock finish while others wait for it |
 //! | `holders`, `changes` | the locks that are held and the changes that were refused when the load ends |
 
@@ -24,12 +26,14 @@ mod crowding;
 mod growth;
 pub(in crate::engine) mod holders;
 mod lockout;
+pub(in crate::engine) mod provocation;
 mod ramp;
 pub(crate) mod rate;
 pub(in crate::engine) mod reader;
 pub(in crate::engine) mod releases;
 mod renewal;
 mod steady;
+mod withheld;
 mod worker;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -57,6 +61,7 @@ use lockout::Lockout;
 pub(in crate::engine) use ramp::Ramp;
 pub(in crate::engine) use renewal::Renewal;
 pub(in crate::engine) use steady::WithSteadyClient;
+use withheld::Withheld;
 pub use worker::OpenClient;
 pub(in crate::engine) use worker::Servers;
 use worker::{Call, Completion, Workers};
@@ -127,6 +132,8 @@ pub struct Load {
     pub(in crate::engine) keeps_answered_clients: bool,
     /// Counts how often the client of each thread was replaced without an `info`.
     generations: Vec<u32>,
+    /// `None` unless a step may withhold changes.
+    withheld: Option<Withheld>,
 }
 
 impl Load {
@@ -176,6 +183,7 @@ impl Load {
             keeps_answered_clients: false,
             generations: vec![0; threads.len()],
             clients: options.concurrency,
+            withheld: None,
             growth: None,
             crowding: None,
             threads,
@@ -215,7 +223,7 @@ impl Load {
             }
             self.follow_ramp(now);
             // Dispatch as many operations as possible before yielding to the workers.
-            let wake_at = match self.poll_generator(generator, now) {
+            let wake_at = match self.poll_allowed(generator, now)? {
                 Next::Invoke(thread, op) => {
                     self.invoke(generator, thread, op)?;
                     if !self.free.is_empty() {
@@ -238,7 +246,8 @@ impl Load {
         self.drain(generator).await
     }
 
-    fn poll_generator(&mut self, generator: &mut dyn Generator, now: u64) -> Next {
+    /// Offers the generator the threads `among`, or else all free ones.
+    fn poll_generator(&mut self, generator: &mut dyn Generator, now: u64, among: Option<&[Thread]>) -> Next {
         let processes = &self.processes;
         let process_of = |thread: Thread| match thread {
             Thread::Client(t) => processes.get(t as usize).copied().unwrap_or(Process::NEMESIS),
@@ -246,7 +255,7 @@ impl Load {
         };
         let mut ctx = Context {
             time: now,
-            free: self.free.make_contiguous(),
+            free: among.unwrap_or(self.free.make_contiguous()),
             threads: &self.threads,
             process_of: &process_of,
             rng: &mut self.rng,
@@ -345,6 +354,9 @@ impl Load {
             return;
         }
         self.note_growth(thread, event);
+        if let Some(withheld) = &mut self.withheld {
+            withheld.note(thread, event);
+        }
         if let Some(crowding) = &mut self.crowding {
             crowding.note(thread, event);
         }

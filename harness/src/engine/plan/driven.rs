@@ -260,6 +260,7 @@ impl Plan {
             has_jobs: self.workload.requires().contains(&workloads::Capability::Jobs),
             has_locks: false,
             has_scenarios: false,
+            may_withhold_writes: false,
             is_running: true,
             fault_files: &args.fault_file,
             schedule: None,

@@ -125,6 +125,8 @@ pub(super) struct ClusterInfo<'a> {
     pub(super) has_jobs: bool,
     pub(super) has_locks: bool,
     pub(super) has_scenarios: bool,
+    /// Whether the load can go on with its reads alone.
+    pub(super) may_withhold_writes: bool,
     /// Whether the nodes run already, so that this machine can no longer be probed.
     pub(super) is_running: bool,
     pub(super) fault_files: &'a [PathBuf],
@@ -408,6 +410,9 @@ fn drawn(
         }
         unavailable.push(message);
         classes.retain(|class| name.split([':', '@']).next() != Some(class.name()));
+    }
+    if first_round::may_withhold_writes(args, cluster) {
+        schedule.withhold_writes_at_some_cuts();
     }
     let mut promised_round = Vec::new();
     match is_profile {

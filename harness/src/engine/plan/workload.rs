@@ -2,6 +2,7 @@
 
 use checkers::Checker;
 use checkers::internal::{Clients, Facts};
+use results::internal::Limit;
 use results::nemesis::events::OperationsEvent;
 use results::service::ProgressRules;
 use serde_json::Value as Json;
@@ -27,6 +28,23 @@ pub(super) fn check_clients(workload: &dyn Workload, clients: u32, nodes: usize)
         )));
     }
     Ok(())
+}
+
+/// The built-in workloads in which no operation waits for another one, with reads in their load and without.
+const INDEPENDENT_WITH_READS: [&str; 9] =
+    ["register", "set", "counter", "append", "rw-register", "long-fork", "bank", "g-counter", "pn-counter"];
+const INDEPENDENT_WITHOUT_READS: [&str; 4] = ["queue", "write-skew", "monotonic", "unique-ids"];
+
+fn has_independent_operations(built_in: &dyn Workload, settings: &[String]) -> bool {
+    let name = built_in.name();
+    let has_scripts = settings.iter().any(|setting| setting == "edge-cases=true");
+    !has_scripts && (INDEPENDENT_WITH_READS.contains(&name) || INDEPENDENT_WITHOUT_READS.contains(&name))
+}
+
+/// Returns whether a load can go on with its reads alone. A run with limits must measure what an application would see.
+pub(super) fn may_withhold_writes(built_in: &dyn Workload, settings: &[String], limits: &[Limit]) -> bool {
+    let has_reads = INDEPENDENT_WITH_READS.contains(&built_in.name());
+    has_reads && has_independent_operations(built_in, settings) && limits.is_empty()
 }
 
 /// The workload of a run that is being planned.
@@ -185,6 +203,15 @@ impl Plan {
 
     pub(crate) fn progress(&self) -> ProgressRules {
         ProgressRules::new(self.operations_event().unwrap_or_default())
+    }
+
+    /// Returns whether the load may leave out an operation of the generator, or give it to another client.
+    pub(crate) fn may_skip_operations(&self) -> bool {
+        self.custom.is_none() && has_independent_operations(self.workload.as_ref(), &self.settings)
+    }
+
+    pub(crate) fn may_withhold_writes(&self) -> bool {
+        self.custom.is_none() && may_withhold_writes(self.workload.as_ref(), &self.settings, &self.limits)
     }
 
     /// Returns whether the workload may have operations that only the user's client understands.

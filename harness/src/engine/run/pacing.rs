@@ -15,6 +15,7 @@ use workloads::internal::is_contention;
 use workloads::{Context, Generator, Next, Thread};
 
 use crate::engine::load::backlog;
+use crate::engine::load::provocation::Provocation;
 use crate::engine::patience::Patience;
 use crate::engine::plan::Plan;
 use crate::faults::runner::parts::Parts;
@@ -52,8 +53,8 @@ pub(super) fn of(plan: &Plan, parts: &Parts) -> Pacing {
     }
 }
 
-/// Passes a workload's operations through until the time limit, or longer if the nemesis or
-/// `--min-operations` needs that.
+/// Passes a workload's operations through until the time limit, or longer if the nemesis,
+/// `--min-operations` or a missing conflict needs that.
 pub(super) struct UnderFaults<G> {
     load: G,
     status: Arc<LoadStatus>,
@@ -63,6 +64,7 @@ pub(super) struct UnderFaults<G> {
     missing: u64,
     /// What last kept the load from ending.
     pub(super) awaited: &'static str,
+    pub(super) provocation: Provocation,
     last_polled: u64,
     is_over: bool,
     invoked_at: BTreeMap<Thread, u64>,
@@ -90,6 +92,7 @@ impl<G: Generator> UnderFaults<G> {
             end,
             missing: plan.min_operations,
             awaited: "",
+            provocation: Provocation::new(plan),
             last_polled: 0,
             is_over: false,
             invoked_at: BTreeMap::new(),
@@ -129,6 +132,8 @@ impl<G: Generator> Generator for UnderFaults<G> {
                 self.awaited = if is_round { FIRST_ROUND } else { "faults and recovery" };
             } else if self.missing > 0 {
                 self.awaited = "--min-operations";
+            } else if self.provocation.needs_load(ctx.time) {
+                self.awaited = "a conflict between the clients";
             } else {
                 self.is_over = true;
             }
@@ -141,7 +146,7 @@ impl<G: Generator> Generator for UnderFaults<G> {
             return Next::Pending(Some(ctx.time + POLL_INTERVAL));
         }
         let wake_at = self.end.max(ctx.time + POLL_INTERVAL);
-        match self.load.next(ctx) {
+        match self.provocation.next(&mut self.load, ctx) {
             Next::Pending(until) => Next::Pending(Some(until.map_or(wake_at, |until| until.min(wake_at)))),
             next => next,
         }
@@ -149,6 +154,7 @@ impl<G: Generator> Generator for UnderFaults<G> {
 
     fn update(&mut self, thread: Thread, event: &Event) {
         self.load.update(thread, event);
+        self.provocation.note(event);
         self.missing = self.missing.saturating_sub(u64::from(!event.is_invoke()));
         if !event.is_invoke() {
             self.note_completion(event);

@@ -48,7 +48,8 @@ impl FaultRunner {
             pacer.observe_parts(parts.poll(self, pacer.calm(elapsed()), stop).await);
             let now = elapsed();
             pacer.observe(now, load.and_then(LoadStatus::served));
-            if load.is_some_and(|load| load.has_refused.swap(false, Relaxed)) {
+            // The changes that the load withholds are no outage.
+            if load.is_some_and(|load| load.has_refused.swap(false, Relaxed) || load.handover().is_some()) {
                 pacer.observe_refusal();
             }
             pacer.observe_clients(load.is_some_and(|load| load.awaits_clients.load(Relaxed)));

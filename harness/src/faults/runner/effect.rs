@@ -66,15 +66,17 @@ fn removes_primary(fault: &Fault) -> bool {
 }
 
 /// Asks each node on its own, because one that is paused answers only at a timeout.
-async fn other_primary(cluster: &Cluster, replaced: &[String]) {
+pub(super) async fn other_primary(cluster: &Cluster, replaced: &[String]) -> Option<String> {
     let becomes_primary = async |name: &String| {
         while !cluster.status(name).await.is_ok_and(|status| status.primary) {
             sleep(STATUS_INTERVAL).await;
         }
+        name.clone()
     };
     let others = cluster.names().iter().filter(|name| !replaced.contains(name));
     let waits = Vec::from_iter(others.map(|name| Box::pin(becomes_primary(name))));
-    if !waits.is_empty() {
-        select_all(waits).await;
+    if waits.is_empty() {
+        return None;
     }
+    Some(select_all(waits).await.0)
 }

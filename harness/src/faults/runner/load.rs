@@ -1,6 +1,7 @@
 //! What the load and the nemesis report to each other.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::pacer::Pacing;
@@ -23,6 +24,36 @@ pub(crate) struct LoadStatus {
     pub(super) has_been_slow: AtomicBool,
     /// The number of steps and bursts that want no load.
     idle_steps: AtomicU64,
+    may_withhold: AtomicBool,
+    has_open_changes: AtomicBool,
+    handover: Mutex<Option<Handover>>,
+}
+
+/// Where the load may send what while a step withholds writes.
+#[derive(Clone, Debug)]
+pub(crate) struct Handover {
+    /// The primaries that get only reads.
+    pub(crate) old: Vec<String>,
+    /// The load sends no change until this is known.
+    pub(crate) successor: Option<String>,
+}
+
+/// The old primaries get no changes until this is dropped.
+pub(super) struct Withholding<'a> {
+    load: &'a LoadStatus,
+    pub(super) old: Vec<String>,
+}
+
+impl Withholding<'_> {
+    pub(super) fn name_successor(&self, node: String) {
+        *self.load.locked_handover() = Some(Handover { old: self.old.clone(), successor: Some(node) });
+    }
+}
+
+impl Drop for Withholding<'_> {
+    fn drop(&mut self) {
+        *self.load.locked_handover() = None;
+    }
 }
 
 /// The clients send nothing until this is dropped.
@@ -49,6 +80,9 @@ impl LoadStatus {
             has_fault_begun: AtomicBool::new(false),
             has_been_slow: AtomicBool::new(false),
             idle_steps: AtomicU64::new(0),
+            may_withhold: AtomicBool::new(false),
+            has_open_changes: AtomicBool::new(false),
+            handover: Mutex::default(),
         }
     }
 
@@ -107,6 +141,41 @@ impl LoadStatus {
 
     pub(crate) fn is_held_back(&self) -> bool {
         self.idle_steps.load(Relaxed) > 0
+    }
+
+    /// Tells the nemesis that the load follows a [`Handover`].
+    pub(crate) fn allow_withholding(&self) {
+        self.may_withhold.store(true, Relaxed);
+    }
+
+    pub(super) fn may_withhold(&self) -> bool {
+        self.may_withhold.load(Relaxed)
+    }
+
+    /// Returns `None` if there is no primary, or if another step withholds writes.
+    pub(super) fn withhold(&self, old: Vec<String>) -> Option<Withholding<'_>> {
+        let mut handover = self.locked_handover();
+        if old.is_empty() || handover.is_some() {
+            return None;
+        }
+        *handover = Some(Handover { old: old.clone(), successor: None });
+        Some(Withholding { load: self, old })
+    }
+
+    pub(crate) fn handover(&self) -> Option<Handover> {
+        self.locked_handover().clone()
+    }
+
+    fn locked_handover(&self) -> MutexGuard<'_, Option<Handover>> {
+        self.handover.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note_open_changes(&self, has_any: bool) {
+        self.has_open_changes.store(has_any, Relaxed);
+    }
+
+    pub(super) fn has_open_changes(&self) -> bool {
+        self.has_open_changes.load(Relaxed)
     }
 
     /// Returns whether an operation has succeeded that was invoked at `time` of the run, or later.

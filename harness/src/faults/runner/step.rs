@@ -40,6 +40,16 @@ impl FaultRunner {
         waited: Duration,
         stop: watch::Receiver<bool>,
     ) -> StepEnd {
+        if step.withholds_writes
+            && let Some(withholding) = self.withhold_writes().await
+        {
+            let mut fault = Box::pin(self.run_fault(step, waited, stop));
+            return tokio::select! {
+                biased;
+                end = &mut fault => end,
+                () = self.hand_over(withholding) => fault.await,
+            };
+        }
         let Some(_idle) = self.load.get().filter(|_| step.idle_ms > 0).map(|load| load.hold_back()) else {
             return self.run_fault(step, waited, stop).await;
         };

@@ -31,8 +31,28 @@ const RESELECTION_STREAM: u64 = 51;
 const PATTERN_KILLS_AFTER_MS: u64 = 30;
 /// The time for which a pattern keeps the killed servers down.
 const PATTERN_DOWN_MS: u64 = 100;
+/// A fault that begins this soon after a cut may be meant to, so that cut must not wait for writes to finish.
+const COMPANION_WITHIN_MS: u64 = 100;
 
 impl Schedule {
+    /// Lets every second cut of the primary withhold writes. The others stay, because they find lost writes. This uses
+    /// no random number, so the seed draws the same faults.
+    pub(crate) fn withhold_writes_at_some_cuts(&mut self) {
+        let kinds = [PartitionKind::Primaries, PartitionKind::PrimaryMinority].map(PartitionKind::name);
+        let suits = |position: &usize| {
+            let step = &self.steps[*position];
+            let next = self.steps.get(position + 1);
+            let is_alone = next.is_none_or(|next| next.at_ms > step.at_ms + COMPANION_WITHIN_MS);
+            let is_cut =
+                matches!(&step.fault, Fault::Partition { kind, .. } if kinds.contains(&kind.as_str()));
+            is_cut && is_alone && step.after.is_none()
+        };
+        let chosen: Vec<usize> = (0..self.steps.len()).filter(suits).skip(1).step_by(2).collect();
+        for position in chosen {
+            self.steps[position].withholds_writes = true;
+        }
+    }
+
     /// Draws a schedule. Different classes can overlap, but a class never overlaps itself.
     pub(crate) fn draw(options: &ScheduleOptions, nodes: &[String], seed: u64) -> Self {
         let mut steps = draw_standard_tracks(options, nodes, seed);

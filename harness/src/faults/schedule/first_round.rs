@@ -79,6 +79,7 @@ pub(crate) struct RoundOptions {
     pub(crate) has_own_code: bool,
     /// Whether the user's code keeps connections, and can do without operations for a while.
     pub(crate) may_idle: bool,
+    pub(crate) may_withhold_writes: bool,
     /// Whether the run can hold the calls that the user's roles make.
     pub(crate) holds_calls: bool,
 }
@@ -264,6 +265,7 @@ impl RoundOptions {
         let aim = part.selector(trial.aim)?;
         let is_possible = match trial.moment {
             Moment::Idle => self.may_idle,
+            Moment::WithoutWrites => self.may_withhold_writes,
             _ if trial.length == Length::Longest => self.has_own_code,
             // Without jobs, it would only repeat the kill of a caller.
             Moment::InJob(_) if trial.class == FaultClass::Kill && part.is_caller() => {
@@ -295,6 +297,7 @@ impl RoundOptions {
             for_ms,
             effect_within_ms: awaits_failover.then(|| most_ms - for_ms),
             idle_ms: if trial.moment == Moment::Idle { 2 * self.gap_ms() } else { 0 },
+            withholds_writes: trial.moment == Moment::WithoutWrites,
             after: match trial.moment {
                 Moment::InJob(point) if self.has_jobs => Some(Trigger::Job(point)),
                 Moment::Idle => None,

@@ -185,6 +185,9 @@ impl Overview {
         let mut claims = claims::all(results, history, &log, &plan);
         if results.exit_code == exit_code::VALID {
             explanation.notes.extend(claims::not_claimed(&claims));
+            explanation
+                .notes
+                .extend(results.coverage.missing_conflict.map(|conflict| conflict.absence() + "."));
         }
         claims.extend(timeouts.as_deref().map(claims::of_timeouts));
         let deployment = deployment_of(&log);

@@ -53,7 +53,7 @@ impl Coverage {
         } else {
             (CoverageVerdict::Thin, format!("{}.", shortfalls.join("; ")))
         };
-        Coverage { verdict, reason, operations, faults }
+        Coverage { verdict, reason, operations, faults, missing_conflict: None }
     }
 }
 

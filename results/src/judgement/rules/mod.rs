@@ -6,7 +6,7 @@
 //! | `crashes`, `log_errors`, `corrupt_answers`, `unreadable_lines`, `recovery`, `early_end` | the other failures |
 //! | `fault_exit`, `lost_dependency`, `restart_policy`, `outages` | what is excused |
 //! | `lost_node`, `unfinished`, `late_data`, `interference`, `old_data`, `capped_list`, `unobserved_sync` | which violations are not proven |
-//! | `coverage`, `progress`, `incomplete`, `replaced_clients`, `unsettled`, `final_reads`, `fault_effect`, `room` | whether the run tested enough |
+//! | `coverage`, `conflict`, `progress`, `incomplete`, `replaced_clients`, `unsettled`, `final_reads`, `fault_effect`, `room` | whether the run tested enough |
 //! | `unfit_answers` | a warning, where a correct system may do the same |
 //! | `gaps` | whether an `unknown` is harmless |
 //!
@@ -26,6 +26,7 @@ pub(crate) mod assertions;
 pub(crate) mod availability;
 pub(crate) mod broken_rules;
 pub(crate) mod capped_list;
+pub(crate) mod conflict;
 pub(crate) mod corrupt_answers;
 pub(crate) mod coverage;
 pub(crate) mod crashes;

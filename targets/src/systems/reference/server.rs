@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serving::simple::{About, Caller, Io, Request, Response, Routing, Server, Setting};
+use serving::simple::{About, Caller, Io, Request, Response, Routing, Server, Setting, Status};
 use workloads::internal::WORKLOAD_NAMES;
-use workloads::internal::reference::{self, Behavior, Store};
+use workloads::internal::reference::{self, Behavior, LOST_PRIMARY, Store};
 use workloads::{Op, Outcome};
 
+use super::failover::Failover;
 use crate::clients::store::{from_text, to_text};
 
 /// The index of the server that holds the store.
@@ -45,6 +46,7 @@ pub(super) struct Forwarded {
 pub(super) enum Message {
     Ask(Forwarded),
     Answer { ticket: u64, response: Response },
+    Heartbeat,
 }
 
 pub(super) struct ReferenceServer {
@@ -58,6 +60,7 @@ pub(super) struct ReferenceServer {
     /// The clients of this node that wait, by ticket.
     callers: BTreeMap<u64, Caller>,
     last_ticket: u64,
+    failover: Option<Failover>,
 }
 
 impl ReferenceServer {
@@ -65,6 +68,22 @@ impl ReferenceServer {
         self.seen.insert((request.node, request.ticket));
         let op = Op::new(request.f.as_str(), from_text(&request.value));
         self.store.perform(&reference::Request { now, node: request.node, client: request.client, op: &op })
+    }
+
+    /// Sends a request to the store, under the ticket `last_ticket`.
+    fn forward(&mut self, io: &mut Io<'_, Message>, client: u32, f: String, value: String) {
+        self.last_ticket += 1;
+        io.send(
+            HOLDER,
+            &Message::Ask(Forwarded { ticket: self.last_ticket, node: io.me(), client, f, value }),
+        );
+    }
+
+    fn send_due_answers(&mut self, io: &mut Io<'_, Message>) {
+        let now = io.now();
+        for (_, node, answer) in self.delayed.extract_if(.., |(due, ..)| *due <= now) {
+            io.send(node, &answer);
+        }
     }
 }
 
@@ -90,6 +109,8 @@ impl Server for ReferenceServer {
             delayed: Vec::new(),
             callers: BTreeMap::new(),
             last_ticket: io.random(u64::MAX / 2),
+            failover: Failover::of(io.me(), odd, io.servers())
+                .filter(|_| behavior == Behavior::BlockedPrimary),
         };
         for (now, request) in io.load::<usize, (Duration, Forwarded)>(LOG).into_values() {
             server.perform(now, &request);
@@ -102,11 +123,8 @@ impl Server for ReferenceServer {
         let Request::Custom { f, value } = request else {
             return io.respond(caller, Response::unsupported());
         };
-        self.last_ticket += 1;
+        self.forward(io, caller.id.client, f, value);
         self.callers.insert(self.last_ticket, caller);
-        let request =
-            Forwarded { ticket: self.last_ticket, node: io.me(), client: caller.id.client, f, value };
-        io.send(HOLDER, &Message::Ask(request));
     }
 
     fn message(&mut self, io: &mut Io<'_, Message>, from: usize, message: Message) {
@@ -128,7 +146,12 @@ impl Server for ReferenceServer {
                     from,
                     Message::Answer { ticket: request.ticket, response },
                 ));
-                self.tick(io);
+                self.send_due_answers(io);
+            }
+            Message::Heartbeat => {
+                if let Some(failover) = &mut self.failover {
+                    failover.hear(io.now());
+                }
             }
             Message::Answer { ticket, response } => {
                 if let Some(caller) = self.callers.remove(&ticket) {
@@ -139,9 +162,15 @@ impl Server for ReferenceServer {
     }
 
     fn tick(&mut self, io: &mut Io<'_, Message>) {
-        let now = io.now();
-        for (_, node, answer) in self.delayed.extract_if(.., |(due, ..)| *due <= now) {
-            io.send(node, &answer);
+        self.send_due_answers(io);
+        let Some(failover) = &mut self.failover else { return };
+        io.send(failover.partner, &Message::Heartbeat);
+        if failover.tick(io.now()) {
+            self.forward(io, 0, LOST_PRIMARY.to_owned(), "null".to_owned());
         }
+    }
+
+    fn status(&self) -> Status {
+        Status::new(self.failover.as_ref().is_some_and(|failover| failover.leads), 0, 0)
     }
 }

@@ -26,6 +26,12 @@ fn applies(args: &RunArgs, cluster: &ClusterInfo<'_>) -> bool {
     !backend.has_virtual_time() && !backend.is_shared() && !args.is_driven && !cluster.has_scenarios
 }
 
+/// Returns whether a cut may keep the changes away from the primary. The user's own roles choose its requests themselves.
+pub(super) fn may_withhold_writes(args: &RunArgs, cluster: &ClusterInfo<'_>) -> bool {
+    let has_callers = cluster.target.roles().iter().any(|role| role.is_own);
+    cluster.may_withhold_writes && applies(args, cluster) && !has_callers
+}
+
 /// Begins the default faults with a first round. Returns those of its steps that the target promises to survive.
 pub(super) fn prepend(
     schedule: &mut Schedule,
@@ -59,6 +65,7 @@ pub(super) fn prepend(
         has_jobs: cluster.has_jobs,
         has_own_code: has_own_code(cluster),
         may_idle: may_idle(cluster),
+        may_withhold_writes: may_withhold_writes(args, cluster),
         holds_calls: holds_calls(cluster),
     };
     *schedule = schedule.clone().with_first_round(&options, milliseconds(args.time_limit), cluster.seed);

@@ -34,6 +34,8 @@ impl Phases<'_> {
         if first_clients < concurrency {
             load.grow(Ramp::new(first_clients, concurrency, op_timeout, time_limit, began), &status);
         }
+        let withholds = self.plan.schedule.steps.iter().any(|step| step.withholds_writes);
+        load.withhold_changes_for(Some(&status).filter(|_| withholds && self.plan.may_withhold_writes()));
         let (stop, stopped) = watch::channel(false);
         let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
@@ -63,12 +65,16 @@ impl Phases<'_> {
         load.bursts = bursts;
         load.remove_steady_client();
         load.end_growth();
+        load.withhold_changes_for(None);
         resharding.shutdown().await;
         if let Some(stopwatch) = stopwatch {
             runner::record(self.recorder, HarnessCpu::NAME, stopwatch.stop(), None, None);
         }
         let _ = stop.send(true);
         let delays = faults.await??;
+        if let Some(event) = generator.provocation.shortfall() {
+            runner::record_event(self.recorder, &event);
+        }
         let fixed = self.plan.fault_timing.interval.filter(|_| !self.plan.fault_timing.adapts);
         let mut notes = pacing::notes(&delays, generator.extension(), generator.awaited, fixed);
         // Such steps have no planned times.

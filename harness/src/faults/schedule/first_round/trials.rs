@@ -4,7 +4,7 @@
 
 use Aim::{All, Each, One, Primary, Serving};
 use Length::{Brief, Failover, Longest, Usual};
-use Moment::{Busy, Idle, InJob};
+use Moment::{Busy, Idle, InJob, WithoutWrites};
 
 use crate::faults::class::FaultClass::{self, Kill, Partition, Pause};
 use crate::faults::trigger::JobPoint::{self, End, Start};
@@ -41,6 +41,8 @@ pub(super) enum Moment {
     Busy,
     /// The clients send nothing, so their pooled connections break unnoticed.
     Idle,
+    /// The primary gets only reads, so that no waiting write keeps it from answering them.
+    WithoutWrites,
     /// In a workload without jobs, this is like [`Moment::Busy`].
     InJob(JobPoint),
 }
@@ -98,5 +100,6 @@ pub(super) const SERVERS: &[Trial] = &[
     trial(2, Kill, Primary, Brief, Busy),
     trial(2, Kill, Serving, Brief, Idle),
     trial(2, Partition, One, Usual, Busy),
+    trial(2, Partition, Primary, Failover, WithoutWrites),
     trial(3, Kill, All, Longest, Busy),
 ];

@@ -36,8 +36,13 @@ fn run(exit_code: u8) -> SuiteRun {
 /// The `results.json` of a run that found a violation before a signal stopped it.
 fn interrupted_run() -> Json {
     let operations = OperationCounts::default();
-    let coverage =
-        Coverage { verdict: CoverageVerdict::Thin, reason: String::new(), operations, faults: Vec::new() };
+    let coverage = Coverage {
+        verdict: CoverageVerdict::Thin,
+        reason: String::new(),
+        missing_conflict: None,
+        operations,
+        faults: Vec::new(),
+    };
     json!({"format": 1, "verdict": "invalid", "exit_code": 130, "reason": "lost", "seed": 1, "coverage": coverage})
 }
 

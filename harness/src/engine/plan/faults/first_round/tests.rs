@@ -62,9 +62,24 @@ fn a_primary_is_cut_off_and_killed_first_and_drawn_faults_fill_the_30_seconds() 
         let plan = Plan::of_line(&format!("raft-kv --seed {seed}"));
         let labels = Vec::from_iter(round(&plan).iter().map(|step| step.fault.label()));
         assert_eq!(labels[..3], ["partition:primaries", "kill:primaries", "pause:primaries"]);
-        assert_eq!(labels[3..], ["kill:all", "kill:primaries", "partition:one"]);
+        assert_eq!(labels[3..], ["kill:all", "kill:primaries", "partition:one", "partition:primaries"]);
+        assert!(round(&plan).iter().enumerate().all(|(at, step)| step.withholds_writes == (at == 6)));
         assert!(plan.schedule.steps.len() > labels.len());
         assert!(plan.schedule.steps.iter().all(|step| step.usual_end_ms() <= 30_000));
+    }
+}
+
+#[test]
+fn every_second_cut_of_a_real_primary_withholds_writes_if_the_load_has_reads() {
+    let withheld = |flags: &str| -> Vec<bool> {
+        let plan = Plan::of_line(&format!("raft-kv -f partition@primaries {flags}"));
+        plan.schedule.steps.iter().map(|step| step.withholds_writes).collect()
+    };
+    assert_eq!(withheld("-w register")[..4], [false, true, false, true]);
+    for flags in
+        ["--backend simulated", "-w lock", "--max-outage 9s", "--opt edge-cases=true", "--when election"]
+    {
+        assert!(!withheld(flags).contains(&true), "{flags}");
     }
 }
 
