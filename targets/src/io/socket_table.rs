@@ -5,12 +5,15 @@
 use std::fs::File;
 use std::io::{Read, Seek, Write};
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
+use std::os::fd::AsRawFd;
+use std::sync::LazyLock;
 
 use nix::libc;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 /// The state of an open connection.
 pub const ESTABLISHED: u8 = 1;
+const FIN_WAIT_1: u8 = 4;
 const TIME_WAIT: u8 = 6;
 /// The state of a listener.
 pub const LISTENING: u8 = 10;
@@ -18,6 +21,13 @@ const USER_COLUMN: usize = 7;
 const INODE_COLUMN: usize = 9;
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const HEADER_BYTES: usize = 16;
+
+/// Since Linux 6.17, a closed socket shows its user until the other end has acknowledged the close.
+static SHOWS_USER_OF_CLOSED: LazyLock<bool> = LazyLock::new(|| {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let numbers = release.split(|c: char| !c.is_ascii_digit()).map_while(|number| number.parse::<u32>().ok());
+    numbers.ge([6, 17])
+});
 
 /// A listener, or one end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +76,12 @@ impl Peers {
     pub fn of(&mut self, stream: &tokio::net::TcpStream) -> Peer {
         let ends = stream.peer_addr().and_then(|peer| Ok([peer, stream.local_addr()?]));
         let socket = ends.ok().and_then(|ends| self.find(ends));
-        match socket.and_then(|socket| socket.user.filter(|user| *user != 0 || socket.inode != 0)) {
+        let shows_user =
+            |socket: &Socket| socket.inode != 0 || socket.state == FIN_WAIT_1 && *SHOWS_USER_OF_CLOSED;
+        let user = socket.filter(shows_user).and_then(|socket| socket.user);
+        // This ends `keep_peers_known` for the connection.
+        set_option(stream, libc::SO_DETACH_FILTER, &0_i32);
+        match user {
             Some(user) if user == self.owner => Peer::Owner,
             Some(0) => Peer::Root,
             Some(_) => Peer::Other,
@@ -87,6 +102,34 @@ impl Peers {
         });
         sockets.into_iter().find(|socket| [socket.local, socket.remote] == ends)
     }
+}
+
+/// Lets [`Peers::of`] also know a caller that sends a request and closes before it is accepted. Until that call, the
+/// connections of `listener` ignore a close, which TCP repeats after 200 ms.
+pub(super) fn keep_peers_known(listener: &impl AsRawFd) {
+    const FLAGS_BYTE: u32 = 13;
+    const FIN: u32 = 1;
+    if !*SHOWS_USER_OF_CLOSED {
+        return;
+    }
+    let step = |code: u32, jf: u8, k: u32| libc::sock_filter { code: code as u16, jt: 0, jf, k };
+    let mut steps = [
+        step(libc::BPF_LD | libc::BPF_B | libc::BPF_ABS, 0, FLAGS_BYTE),
+        step(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, 1, FIN),
+        step(libc::BPF_RET | libc::BPF_K, 0, 0),
+        step(libc::BPF_RET | libc::BPF_K, 0, u32::MAX),
+    ];
+    let filter = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
+    set_option(listener, libc::SO_ATTACH_FILTER, &filter);
+}
+
+/// After a failure, a closed peer is unknown.
+fn set_option<T>(socket: &impl AsRawFd, name: i32, value: &T) {
+    let size = size_of::<T>() as libc::socklen_t;
+    // SAFETY: the value outlives the call, and has the given size.
+    unsafe {
+        libc::setsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, name, std::ptr::from_ref(value).cast(), size)
+    };
 }
 
 /// Returns all TCP sockets.
@@ -249,10 +292,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_closed_socket_never_counts_as_that_of_root() {
+    async fn a_closed_peer_is_known_only_where_the_kernel_keeps_its_user() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        keep_peers_known(&listener);
         drop(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
         let (stream, _) = listener.accept().await.unwrap();
-        assert_ne!(Peers { owner: u32::MAX, ..Peers::open() }.of(&stream), Peer::Root);
+        let expected = if *SHOWS_USER_OF_CLOSED { Peer::Owner } else { Peer::Unknown };
+        assert_eq!(Peers::open().of(&stream), expected);
+        // The close arrives now.
+        stream.readable().await.unwrap();
     }
 }

@@ -20,7 +20,7 @@ use super::door::Door;
 use super::port::{self, Filler, Port};
 use super::{Caller, HOST, Link, Proxy, lock};
 use crate::io::route;
-use crate::io::socket_table::{Peer, Peers};
+use crate::io::socket_table::{Peer, Peers, keep_peers_known};
 use crate::io::transport::{Transport, unix_path};
 use crate::types::Announcements;
 
@@ -139,12 +139,20 @@ fn listen_at(number: u16, caller: &Caller, address: &str, announcements: Announc
         Some(outside) => outside.listen(number)?,
         None => Port::open(port::socket()?, Ipv4Addr::LOCALHOST, number, None)?,
     };
+    if is_only_way(&caller.proxy, &address) {
+        keep_peers_known(&port.socket);
+    }
     let link = Link { client: caller.client, server: caller.proxy.server_at(&address) };
     let door = caller.proxy.add_door(port, address, Some(link));
     let port = door.number;
     let task = tokio::spawn(Route { caller: caller.clone(), door, announcements }.serve());
     ports.insert(key, Listening { port, task });
     Ok(port)
+}
+
+/// Returns whether another user may be unable to reach the server at this address without the proxy.
+fn is_only_way(proxy: &Proxy, address: &str) -> bool {
+    proxy.is_own_server(address) || route::installed().is_some() || unix_path(address).is_some()
 }
 
 fn recycle(buffer: &mut Vec<u8>) {
@@ -185,15 +193,9 @@ impl Route {
         match peer {
             Peer::Owner | Peer::Root => true,
             Peer::Other => false,
-            // A caller that has sent its request and closed at once could be any user.
-            Peer::Unknown => !self.is_only_way(),
+            // On an older kernel, a caller that has sent its request and closed at once could be any user.
+            Peer::Unknown => !is_only_way(proxy, &self.door.behind),
         }
-    }
-
-    /// Returns whether another user may be unable to reach the server without this port.
-    fn is_only_way(&self) -> bool {
-        let behind = &self.door.behind;
-        self.caller.proxy.is_own_server(behind) || route::installed().is_some() || unix_path(behind).is_some()
     }
 
     pub(super) async fn carry(self, mut program: TcpStream) {

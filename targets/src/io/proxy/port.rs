@@ -61,7 +61,7 @@ impl Filler {
 }
 
 pub(super) struct Port {
-    socket: Socket,
+    pub(super) socket: Socket,
     pub(super) number: u16,
     /// Only a port in another network namespace needs a prepared one.
     filler: Option<Arc<Filler>>,
