@@ -52,7 +52,7 @@ pub(crate) struct ServeArgs {
     /// Address to listen on; a non-loopback address requires a token
     #[arg(long, default_value = "127.0.0.1:7878", value_name = "ADDRESS")]
     pub(crate) listen: SocketAddr,
-    /// Access token that visitors must present; without one, only your own user is served [default: $STORMGLASS_TOKEN]
+    /// Token for other users and proxies; all visitors must present it [default: $STORMGLASS_TOKEN]
     #[arg(long, value_name = "TEXT")]
     pub(crate) token: Option<String>,
     /// Let visitors stop runs, also on a non-loopback address or through a proxy
