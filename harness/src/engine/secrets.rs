@@ -20,6 +20,7 @@ pub(crate) mod given;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
 
 use aho_corasick::AhoCorasick;
 use checkers::{Event, Value};
@@ -102,6 +103,17 @@ impl Secrets {
     }
 
     fn of_values(values: Values) -> Self {
+        // A search plans thousands of runs with the same secrets.
+        static LAST: Mutex<Option<Secrets>> = Mutex::new(None);
+        if values.is_empty() {
+            return Secrets::default();
+        }
+        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        last.take_if(|last| last.values != values);
+        last.get_or_insert_with(|| Self::compiled(values)).clone()
+    }
+
+    fn compiled(values: Values) -> Self {
         let spelled = values
             .iter()
             .flat_map(|(secret, reach)| spellings(secret).into_iter().map(|text| (text, *reach)));
