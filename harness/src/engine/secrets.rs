@@ -77,13 +77,40 @@ impl Reach {
     }
 }
 
-type Values = BTreeMap<String, Reach>;
+/// How one secret is masked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Masking {
+    reach: Reach,
+    /// So many of its first bytes count as the secret.
+    telling_bytes: usize,
+}
+
+impl From<Reach> for Masking {
+    fn from(reach: Reach) -> Self {
+        Masking { reach, telling_bytes: TELLING_BYTES }
+    }
+}
+
+impl Masking {
+    /// A start that one of the `public` texts also has does not tell the secret, as in `orders-service-dev`.
+    fn among(secret: &str, public: &[&str]) -> Self {
+        let is_public = |part: &str| public.iter().any(|text| text.contains(part));
+        if is_public(secret) {
+            return Reach::Named.into();
+        }
+        let tells = |bytes: &usize| secret.get(..*bytes).is_some_and(|start| !is_public(start));
+        let telling_bytes = (TELLING_BYTES..secret.len()).find(tells).unwrap_or(secret.len());
+        Masking { reach: Reach::of(secret), telling_bytes: telling_bytes.max(TELLING_BYTES) }
+    }
+}
+
+type Values = BTreeMap<String, Masking>;
 
 /// A set of secrets.
 #[derive(Clone, Default)]
 pub(crate) struct Secrets {
     values: Values,
-    spellings: Vec<(String, Reach)>,
+    spellings: Vec<(String, Masking)>,
     /// Finds their starts in one pass, since scenarios can create hundreds of tokens.
     starts: Option<AhoCorasick>,
 }
@@ -95,11 +122,8 @@ impl Secrets {
 
     /// `public` are the names and texts that the run itself uses, and that must stay readable.
     pub(crate) fn among(values: &[String], public: &[&str]) -> Self {
-        let reach = |secret: &str| {
-            if public.iter().any(|text| text.contains(secret)) { Reach::Named } else { Reach::of(secret) }
-        };
         let secrets = values.iter().filter(|value| value.len() >= MIN_BYTES && !is_switch(value));
-        Self::of_values(secrets.map(|secret| (secret.clone(), reach(secret))).collect())
+        Self::of_values(secrets.map(|secret| (secret.clone(), Masking::among(secret, public))).collect())
     }
 
     fn of_values(values: Values) -> Self {
@@ -116,9 +140,9 @@ impl Secrets {
     fn compiled(values: Values) -> Self {
         let spelled = values
             .iter()
-            .flat_map(|(secret, reach)| spellings(secret).into_iter().map(|text| (text, *reach)));
-        let spellings: Vec<(String, Reach)> = spelled.collect();
-        let starts = spellings.iter().map(|(secret, _)| telling_start(secret));
+            .flat_map(|(secret, masking)| spellings(secret).into_iter().map(|text| (text, *masking)));
+        let spellings: Vec<(String, Masking)> = spelled.collect();
+        let starts = spellings.iter().map(|(secret, masking)| telling_start(secret, masking.telling_bytes));
         let starts = spellings.first().map(|_| AhoCorasick::new(starts).expect("fewer than 2^31 states"));
         Secrets { values, spellings, starts }
     }
@@ -126,8 +150,11 @@ impl Secrets {
     /// Adds those of containers and pods.
     fn with_deployed(&self, deployed: &DeploymentSecrets) -> Self {
         let mut values = self.values.clone();
-        values.extend(deployed.distinct.iter().map(|secret| (secret.clone(), Reach::of(secret))));
-        values.extend(deployed.ordinary.iter().map(|secret| (secret.clone(), Reach::Named)));
+        for secret in &deployed.distinct {
+            // The plan may have added it already, with regard to the run's names.
+            values.entry(secret.clone()).or_insert_with(|| Reach::of(secret).into());
+        }
+        values.extend(deployed.ordinary.iter().map(|secret| (secret.clone(), Reach::Named.into())));
         self.changed_to(values)
     }
 
@@ -138,7 +165,7 @@ impl Secrets {
         let tokens = capabilities.own_requests.map(|requests| requests.tokens()).unwrap_or_default();
         let created = of_setup.into_values().chain(tokens).filter(|secret| secret.len() >= DISTINCT_BYTES);
         let mut values = self.values.clone();
-        values.extend(created.map(|secret| (secret, Reach::Everywhere)));
+        values.extend(created.map(|secret| (secret, Reach::Everywhere.into())));
         self.changed_to(values)
     }
 
@@ -246,7 +273,7 @@ impl Secrets {
     fn places(&self, bytes: &[u8], counts: impl Fn(Reach, &Range<usize>) -> bool) -> Vec<Range<usize>> {
         let mut places = Vec::new();
         for found in self.starts.iter().flat_map(|starts| starts.find_overlapping_iter(bytes)) {
-            let (secret, reach) = &self.spellings[found.pattern().as_usize()];
+            let (secret, masking) = &self.spellings[found.pattern().as_usize()];
             let at = found.start();
             let same =
                 bytes[at..].iter().zip(secret.bytes()).take_while(|(one, other)| **one == *other).count();
@@ -254,7 +281,7 @@ impl Secrets {
             // The last backslash may begin an escape in JSON, and the last quote may end the string.
             let length = if same < secret.len() { part.trim_end_matches(['\\', '"']).len() } else { same };
             let place = at..at + length;
-            if counts(*reach, &place) {
+            if counts(masking.reach, &place) {
                 places.push(place);
             }
         }
@@ -262,8 +289,8 @@ impl Secrets {
     }
 }
 
-fn telling_start(secret: &str) -> &str {
-    secret.get(..TELLING_BYTES).filter(|start| !is_common(start)).unwrap_or(secret)
+fn telling_start(secret: &str, bytes: usize) -> &str {
+    secret.get(..bytes).filter(|start| !is_common(start)).unwrap_or(secret)
 }
 
 fn is_word(bytes: &[u8], place: &Range<usize>) -> bool {
@@ -343,6 +370,13 @@ mod tests {
         assert_eq!(masked(r#"{\"password\": \"postgres\"}"#), r#"{\"password\": \"********\"}"#);
         let unchanged = r#"postgres: password authentication failed for user "postgres"; key postgresql"#;
         assert_eq!(masked(unchanged), unchanged);
+    }
+
+    #[test]
+    fn a_name_of_the_run_stays_although_a_secret_begins_with_it() {
+        let secrets = Secrets::among(&["payments-store-dev-41".to_owned()], &["payments-store1"]);
+        assert_eq!(secrets.mask("payments-store1 got payments-store-dev-41"), "payments-store1 got ***");
+        assert_eq!(secrets.mask("cut off at payments-store-de"), "cut off at ***");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Collects the secrets of a plan, and keeps them out of its command.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use targets::endpoints::redact;
@@ -39,7 +40,10 @@ impl Plan {
     }
 
     fn set_of(&self, values: &[String]) -> Secrets {
-        let names = self.nodes.iter().chain(&self.log_rules.errors).chain(&self.log_rules.ignore);
+        // Another word of a client's command can be a secret.
+        let files = self.inputs.iter().filter(|word| Path::new(word).is_file());
+        let names =
+            self.nodes.iter().chain(files).chain(&self.log_rules.errors).chain(&self.log_rules.ignore);
         let public: Vec<&str> =
             names.map(String::as_str).chain([self.target.name(), self.workload.name()]).collect();
         Secrets::among(values, &public)
