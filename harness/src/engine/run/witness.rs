@@ -24,7 +24,7 @@ use crate::recorder::Recorder;
 
 /// The least time between two reads during the load.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// When the old object is compared with a new one, each gets this long and this many tries.
+/// Once a new object has been served, the old one gets this long again. Each wait has at least so many tries.
 const PATIENCE: Duration = Duration::from_secs(3);
 const TRIES: u32 = 3;
 /// The program or the system may still be starting.
@@ -42,7 +42,7 @@ struct Reader {
     programs: Arc<Programs>,
     read: Op,
     op_timeout: Duration,
-    /// How long a library may back off.
+    /// How long a library may back off, and a new program may take to start.
     recovery_limit: Duration,
 }
 
@@ -70,7 +70,7 @@ impl Witness {
             programs: Arc::clone(programs),
             read,
             op_timeout: plan.op_timeout,
-            recovery_limit: plan.recovery_limit,
+            recovery_limit: plan.recovery_limit.max(plan.slow_limit),
         };
         let (recovered, recovery) = oneshot::channel();
         let mut task = JoinSet::new();
@@ -137,7 +137,7 @@ impl Reader {
         let mut new = self.open().await?;
         // Their server may have returned only now.
         Some(
-            self.is_served_within(PATIENCE, &mut new).await
+            self.is_served_within(self.recovery_limit, &mut new).await
                 && !self.is_served_within(PATIENCE, &mut old).await,
         )
     }

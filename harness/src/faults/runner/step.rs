@@ -255,9 +255,13 @@ impl FaultRunner {
         self.heal_files(&step, &fault, &mut healing).await;
         if let Some(connections) = self.own_connections.as_ref().filter(|_| self.outside_client.is_some()) {
             let has_met_test = connections.end_extension(step.id, &mut healing).await;
+            // The probes that have verified a long delay can pass later, so only a delayed frame shows traffic.
+            let frames = healing.evidence["counted_while_bad"]["frames"].as_object();
+            let has_only_passed = frames.is_some_and(|frames| frames.keys().all(|name| name == "passed"));
+            let is_delay = step.fault.kind() == "lag" || step.fault.kind() == "delay";
             self.watchers.note(step.id, |state| {
                 state.has_met_test = has_met_test;
-                state.has_met_nothing = !healing.evidence[NO_EFFECT].is_null();
+                state.has_met_nothing = !healing.evidence[NO_EFFECT].is_null() || is_delay && has_only_passed;
             });
         }
         if let Some(connections) = &self.own_connections {

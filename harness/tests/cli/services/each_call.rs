@@ -81,21 +81,35 @@ fn live_a_fault_that_nothing_could_notice_fails_its_test_unless_that_is_not_stri
     }
 }
 
-/// `api` passes each connection on to `db`, and `front` to `api`.
+/// `api` passes each request on to `db`, and `front` to `api`.
 const CHAIN: &str = "role.db.target = 'redis'
-role.api = { command = 'socat', args = ['TCP-LISTEN:80,fork,reuseaddr', 'TCP:{{ roles.db.address }}'], port = 80 }
-role.front = { command = 'socat', args = ['TCP-LISTEN:80,fork,reuseaddr', 'TCP:{{ roles.api.address }}'], port = 80 }";
+role.api = { command = 'python3', args = ['-S', '{{ here }}/relay.py', '{{ roles.db.address }}'], port = 8000 }
+role.front = { command = 'python3', args = ['-S', '{{ here }}/relay.py', '{{ roles.api.address }}'], port = 8000 }";
+/// A check of its readiness sends no request, and so causes no traffic between the roles.
+const RELAY: &str = r#"
+import socket, sys
+server = socket.create_server(("", 8000))
+while True:
+    with server.accept()[0] as caller:
+        if request := caller.recv(100):
+            with socket.create_connection(tuple(sys.argv[1].split(":"))) as callee:
+                callee.sendall(request)
+                caller.sendall(callee.recv(100))
+"#;
 
 #[test]
 fn live_a_partition_or_a_delay_of_an_own_role_counts_only_if_its_links_are_used() {
     let Some(dir) = dir_with_redis() else { return };
     dir.file("chain.toml", CHAIN);
+    dir.file("relay.py", RELAY);
     let mut driver = Driver::in_test(&dir, "chain.toml");
     for (fault, called, passes) in [
         ("partition@api", "db", false),
         ("network:lag=1ms@api", "db", false),
         ("partition@front+api", "api", false),
         ("network:lag=1ms@api", "front", true),
+        // It has now called another role, and might work in the background.
+        ("partition@api", "db", false),
     ] {
         driver.inject(fault);
         assert_eq!(driver.ask(called, "PING"), "+PONG");

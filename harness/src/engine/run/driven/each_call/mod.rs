@@ -122,8 +122,8 @@ impl Session<'_> {
         }
         let selection =
             faults.map(Selection::parse).transpose().or_else(|error| refuse(error.to_string()))?;
-        let sweep =
-            Sweep::new(selection.unwrap_or_default(), chosen_point()?, spelling, self.plan.recovery_limit);
+        let healing_limit = self.plan.recovery_limit.max(self.plan.slow_limit);
+        let sweep = Sweep::new(selection.unwrap_or_default(), chosen_point()?, spelling, healing_limit);
         let first = EachCall { sweep, block: None, began: self.recorder.now(), limit: None };
         if self.state.borrow_mut().each_call.get_or_insert(first).block.is_some() {
             return refuse("a test can try the calls of only one block; split the test");
