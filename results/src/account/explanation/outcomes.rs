@@ -359,6 +359,11 @@ fn unknown(record: &Record<'_>) -> Explanation {
         };
         return if remedy.is_some() { explanation } else { explanation.reading(log) };
     }
+    if let Some(lines) = unreadable_lines::check(record.history, record.log) {
+        let next = "Let the client print only its answers on standard output, and all else on standard error";
+        let title = "No verdict: the client program broke its protocol";
+        return plain(Outcome::Unknown, title, &lines.reason, Some(next));
+    }
     let undecided = format!("No verdict: the checker {} could not decide", checker.unwrap_or_default());
     let program = checker.and_then(|name| results.checker(name)).filter(|it| it.algorithm == PROGRAM);
     if let Some(program) = program {
@@ -389,10 +394,6 @@ fn unknown(record: &Record<'_>) -> Explanation {
             return plain(Outcome::Unknown, "No verdict: a server crashed", text, None)
                 .reading(LogStep::default());
         }
-        Some("clients") if unreadable_lines::check(record.history, record.log).is_some() => (
-            "No verdict: the client program broke its protocol",
-            Some("Let the client print only its answers on standard output, and all else on standard error"),
-        ),
         Some("clients") => (
             "No verdict: an answer was corrupt or malformed",
             Some("If the server sent this, check where its data was damaged. Otherwise correct the client"),
