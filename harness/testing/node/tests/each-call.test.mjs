@@ -97,7 +97,7 @@ for (const runner of RUNNERS) {
     await check(project);
   });
 
-  test(`${runner.name}: a fault that nothing could notice fails, unless `strict` is off`, async (t) => {
+  test(`${runner.name}: a fault that nothing could notice fails, unless strict is off`, async (t) => {
     const project = new Project(t, runner);
     project.tests(`
       for (const strict of [false, true, undefined]) describe("idle", () => {

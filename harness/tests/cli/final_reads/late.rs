@@ -69,8 +69,10 @@ fn expect(fields: &str, args: &str, code: i32, texts: &[&str]) -> Option<Json> {
     dir.file("client.py", CLIENT);
     let target = dir.file("t.toml", &format!("{fields}{TARGET}"));
     let timeout = if args.contains("--op-timeout") { "" } else { " --op-timeout 20s" };
-    let mut run = dir
-        .run(&format!("{target} -f none -c 1 -r 200 -t 500ms --min-operations 100 --seed 1 {args}{timeout}"));
+    // Ids are tested only by requests that overlap.
+    let clients = if args.contains("unique-ids") { 2 } else { 1 };
+    let load = format!("-f none -c {clients} -r 200 -t 500ms --min-operations 100 --seed 1");
+    let mut run = dir.run(&format!("{target} {load} {args}{timeout}"));
     run.current_dir(dir.path());
     for command in [run, stormglass(["check", dir.latest().to_str().unwrap()])] {
         let printed = finish(command).with_code(code).stdout.split_whitespace().collect::<Vec<_>>().join(" ");
