@@ -83,7 +83,7 @@ fn live_members_of_etcd_that_the_run_does_not_measure_are_named() {
 }
 
 #[test]
-fn live_a_redis_that_hides_its_memory_is_refused_before_any_write_and_needs_consent() {
+fn live_a_redis_that_hides_its_memory_is_refused_before_the_load_and_needs_consent() {
     let Some(redis) = Redis::start(&[]) else { return };
     redis.request("acl setuser sg on >secret ~* +@all -@dangerous");
     let dir = TestDir::new();
@@ -91,7 +91,9 @@ fn live_a_redis_that_hides_its_memory_is_refused_before_any_write_and_needs_cons
     let refusal = run(&dir, &redis, args).with_code(254).stderr;
     assert_says(&refusal, "`+info`");
     assert_says(&refusal, "--allow unmeasured");
-    assert_eq!(command_stats(&redis, &["calls"], |name| ["sadd", "set", "hset"].contains(&name)), 0);
+    // Discovery writes only its temporary key.
+    assert_eq!(command_stats(&redis, &["calls"], |name| ["sadd", "hset"].contains(&name)), 0);
+    assert_eq!(keys(&redis), "");
     run(&dir, &redis, &format!("{args} --allow unmeasured")).with_code(0);
 }
 
