@@ -87,7 +87,7 @@ fn the_memory_limit_of_a_container_counts_as_that_of_its_redis() {
     let Some(engine) = Engine::start() else { return };
     engine.up("tight", "services: { cache: { image: 'redis:7', mem_limit: 32m } }");
     let args = "run redis --containers project=tight -w set -t 1s --yes";
-    engine.execute(args).with_code(0);
+    engine.execute(args).without_violation();
     let memory = engine.docker("exec tight-cache-1 redis-cli info memory");
     let resident = memory.lines().find_map(|line| line.strip_prefix("used_memory_rss:")).unwrap();
     let limit = resident.trim().parse::<u64>().unwrap() + 500_000;
