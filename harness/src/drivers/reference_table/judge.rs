@@ -98,8 +98,10 @@ fn workload_of(section: &Section) -> Vec<String> {
 impl Judged {
     pub(super) fn on(occasion: Occasion, section: &Section, behavior: Behavior) -> Self {
         let load = match occasion {
+            // The lock of a crashed client would be in the way of its next process.
+            Occasion::OneClient if section.heading == "lock" => "-n 1 -c 1 -r 100 -t 3s --opt crash-one-in=0",
             Occasion::OneClient => "-n 1 -c 1 -r 100 -t 3s",
-            Occasion::LowRate => "-n 1 -c 2 -r 2 -t 1s --min-operations 24",
+            Occasion::LowRate => "-n 1 -c 2 -r 2 -t 1s --min-operations 40",
             Occasion::Cut | Occasion::CutForReads => "-n 3 -c 6 -r 100 -t 4s",
         };
         let flags =

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use checkers::{Event, EventType};
 use results::coverage::Requirements;
-use results::internal::{Access, Conflict, Conflicts, NoConflictEvent};
+use results::internal::{Access, Conflict, Conflicts, NoConflictEvent, StoredPlan};
 use targets::clients::backoff::is_refusal;
 use workloads::{Context, Generator, Next, Op, Thread};
 
@@ -17,7 +17,8 @@ use crate::engine::plan::Plan;
 const MS: u64 = Duration::from_millis(1).as_nanos() as u64;
 /// Gives clients that start slowly the time to join.
 const LONGEST: u64 = 15_000 * MS;
-/// One race seldom shows a flaw, so this many pairs are sent if that takes no longer than [`FOR_FURTHER_PAIRS`].
+/// An overlap by chance may be too slight to show a flaw. So a load with fewer than this many sends a pair, and up to
+/// this many within [`FOR_FURTHER_PAIRS`].
 const PAIRS: u32 = 10;
 const FOR_FURTHER_PAIRS: u64 = 1_000 * MS;
 /// A system is down if it has served nothing for this long, or has failed so many requests in a row.
@@ -30,7 +31,12 @@ const MOST_UNPAIRED: usize = 256;
 const POLL_INTERVAL: u64 = 5 * MS;
 
 pub(in crate::engine) struct Provocation {
+    record: StoredPlan,
+    /// Looks for the next conflict.
     conflicts: Conflicts,
+    wanted: Option<Conflict>,
+    /// The number of conflicts so far, up to [`PAIRS`].
+    met: u32,
     /// The threads from this number on belong to the steady client.
     clients: u32,
     /// Whether the run may go on for a conflict.
@@ -48,7 +54,9 @@ pub(in crate::engine) struct Provocation {
     has_run_out_of_time: bool,
     unpaired: VecDeque<(Access, Op)>,
     /// The second operation of a pair whose first has just been sent.
-    partner: Option<Op>,
+    partner: Option<(Thread, Op)>,
+    /// An acquire that waits for that of another client.
+    first_acquire: Option<(Thread, Op)>,
     pairs: u32,
 }
 
@@ -63,6 +71,9 @@ impl Provocation {
             || record.is_maelstrom() && plan.concurrency == 1;
         Provocation {
             conflicts: Conflicts::new(&record),
+            record,
+            wanted: None,
+            met: 0,
             clients: plan.concurrency,
             may_provoke: plan.gathers_evidence && plan.concurrency > 1 && !is_exempt,
             may_skip: plan.may_skip_operations(),
@@ -75,12 +86,21 @@ impl Provocation {
             has_run_out_of_time: false,
             unpaired: VecDeque::new(),
             partner: None,
+            first_acquire: None,
             pairs: 0,
         }
     }
 
     pub(in crate::engine) fn note(&mut self, event: &Event) {
-        self.conflicts.note(event);
+        if !self.has_enough() {
+            let was_missing = self.conflicts.missing().is_some();
+            self.conflicts.note(event);
+            self.wanted = self.wanted.or(self.conflicts.missing());
+            if was_missing && self.conflicts.missing().is_none() {
+                self.met += 1;
+                self.conflicts = Conflicts::new(&self.record);
+            }
+        }
         self.successes += u64::from(event.event_type == EventType::Ok);
         if is_refusal(event) {
             self.failures_in_a_row += 1;
@@ -90,10 +110,16 @@ impl Provocation {
         }
     }
 
-    fn missing(&self) -> Option<Conflict> {
+    fn has_enough(&self) -> bool {
+        let is_race = !matches!(self.wanted, Some(Conflict::Lock | Conflict::Election));
+        self.met >= if is_race { PAIRS } else { 1 }
+    }
+
+    /// Returns the conflict that the run should have.
+    fn wanted(&self) -> Option<Conflict> {
         let is_known =
             |conflict: &Conflict| self.has_own_lock.is_none_or(|has| has && *conflict == Conflict::Lock);
-        self.conflicts.missing().filter(is_known).filter(|_| !self.is_exempt)
+        self.wanted.filter(is_known).filter(|_| !self.is_exempt)
     }
 
     fn can_provoke(&self, conflict: Conflict) -> bool {
@@ -105,9 +131,9 @@ impl Provocation {
 
     /// Returns whether the load must go on at `now`, when it would otherwise end.
     pub(in crate::engine) fn needs_load(&mut self, now: u64) -> bool {
-        if self.sought.is_none() {
+        if self.sought.is_none() && !self.has_enough() {
             self.sought =
-                self.missing().filter(|conflict| self.can_provoke(*conflict)).map(|conflict| (conflict, now));
+                self.wanted().filter(|conflict| self.can_provoke(*conflict)).map(|conflict| (conflict, now));
         }
         let Some((conflict, began)) = self.sought else { return false };
         if self.partner.is_some() {
@@ -116,8 +142,9 @@ impl Provocation {
         if self.failures_in_a_row >= FAILURES || now >= self.served_at + SILENCE {
             return false;
         }
-        if self.missing().is_none() {
-            return conflict != Conflict::Lock && self.pairs < PAIRS && now < began + FOR_FURTHER_PAIRS;
+        if self.met > 0 {
+            let patience = if self.pairs == 0 { SILENCE } else { FOR_FURTHER_PAIRS };
+            return conflict != Conflict::Lock && self.pairs < PAIRS && now < began + patience;
         }
         self.has_run_out_of_time = now >= began + LONGEST;
         !self.has_run_out_of_time
@@ -126,12 +153,15 @@ impl Provocation {
     /// Returns the event for a load that has ended without a conflict that the run needs.
     pub(in crate::engine) fn shortfall(&self) -> Option<NoConflictEvent> {
         let conflict =
-            self.missing().filter(|conflict| conflict.is_essential() || self.has_run_out_of_time)?;
-        Some(NoConflictEvent { conflict })
+            self.wanted().filter(|conflict| conflict.is_essential() || self.has_run_out_of_time)?;
+        (self.met == 0).then_some(NoConflictEvent { conflict })
     }
 
     /// Returns the next operation of `load`.
     pub(in crate::engine) fn next(&mut self, load: &mut impl Generator, ctx: &mut Context<'_>) -> Next {
+        if let Some((thread, op)) = self.partner.take().filter(|(thread, _)| ctx.free.contains(thread)) {
+            return Next::Invoke(thread, op);
+        }
         let next = match self.sought {
             None => return load.next(ctx),
             Some((Conflict::Lock, _)) => self.next_beside_holders(load, ctx),
@@ -144,7 +174,7 @@ impl Provocation {
         }
     }
 
-    fn next_beside_holders(&self, load: &mut impl Generator, ctx: &mut Context<'_>) -> Next {
+    fn next_beside_holders(&mut self, load: &mut impl Generator, ctx: &mut Context<'_>) -> Next {
         let keeps_lock = |thread: &Thread| {
             self.conflicts
                 .leases_of((ctx.process_of)(*thread))
@@ -154,20 +184,34 @@ impl Provocation {
                 .min()
                 .is_some_and(|until| ctx.time < until)
         };
-        let free: Vec<Thread> = ctx.free.iter().copied().filter(|thread| !keeps_lock(thread)).collect();
+        let mut free: Vec<Thread> = ctx.free.iter().copied().filter(|thread| !keeps_lock(thread)).collect();
+        let waiting = self.first_acquire.as_ref().map(|(thread, _)| *thread);
+        free.retain(|thread| Some(*thread) != waiting);
         let threads = ctx.threads;
-        load.next(&mut ctx.among(&free, threads))
+        let (thread, op) = match load.next(&mut ctx.among(&free, threads)) {
+            Next::Invoke(thread, op) => (thread, op),
+            next => return next,
+        };
+        // At a low rate, a lease ends before the next request is due. So two clients ask at once.
+        let holds_nothing = self.conflicts.leases_of((ctx.process_of)(thread)).next().is_none();
+        if op.f != *"acquire" || !holds_nothing || self.has_own_lock.is_some() {
+            return Next::Invoke(thread, op);
+        }
+        if let Some((first, acquire)) = self.first_acquire.take() {
+            self.partner = Some((thread, op));
+            return Next::Invoke(first, acquire);
+        }
+        if free.len() < 2 {
+            return Next::Invoke(thread, op);
+        }
+        self.first_acquire = Some((thread, op));
+        Next::Pending(None)
     }
 
     fn next_in_pairs(&mut self, load: &mut impl Generator, ctx: &mut Context<'_>) -> Next {
         let clients = self.clients;
         let is_of_load = |thread: &Thread| matches!(thread, Thread::Client(number) if *number < clients);
         let (of_load, steady): (Vec<Thread>, Vec<Thread>) = ctx.free.iter().copied().partition(is_of_load);
-        if let Some(thread) = of_load.first()
-            && let Some(partner) = self.partner.take()
-        {
-            return Next::Invoke(*thread, partner);
-        }
         if of_load.len() < 2 {
             let threads = ctx.threads;
             return load.next(&mut ctx.among(&steady, threads));
@@ -182,7 +226,7 @@ impl Provocation {
             if let Some((_, first)) = rival.and_then(|position| self.unpaired.remove(position)) {
                 // The others were drawn for a state that this pair changes.
                 self.unpaired.clear();
-                self.partner = Some(op);
+                self.partner = of_load.iter().find(|other| **other != thread).map(|other| (*other, op));
                 self.pairs += 1;
                 return Next::Invoke(thread, first);
             }

@@ -33,6 +33,10 @@ fn is_change(f: &Name, request: &checkers::Value) -> bool {
 }
 
 impl Withheld {
+    fn has_directed(&self, thread: Thread) -> bool {
+        matches!(thread, Thread::Client(number) if self.directed.contains(&number))
+    }
+
     pub(super) fn note(&mut self, thread: u32, event: &Event) {
         if !event.is_invoke() {
             self.changing.remove(&thread);
@@ -78,6 +82,9 @@ impl Load {
         let reader = self.free.iter().copied().find(is_old);
         let writer = self.free.iter().copied().find(may_change).filter(|_| successor.is_some());
         let allowed: Vec<Thread> = reader.into_iter().chain(writer).collect();
+        // The overlap of the two primaries may be short, so no read delays the first change of a client.
+        let second_reader = writer
+            .filter(|thread| self.withheld.as_ref().is_some_and(|withheld| withheld.has_directed(*thread)));
         let poll_at = now + POLL_INTERVAL;
         for _ in 0..MOST_SKIPPED {
             let op = match self.poll_generator(generator, now, Some(&allowed)) {
@@ -87,7 +94,7 @@ impl Load {
                 }
                 Next::Done => return Ok(Next::Done),
             };
-            let thread = if is_change(&op.f, &op.value) { writer } else { reader.or(writer) };
+            let thread = if is_change(&op.f, &op.value) { writer } else { reader.or(second_reader) };
             let Some(thread) = thread else { continue };
             if let (Thread::Client(number), Some(successor)) = (thread, &successor)
                 && Some(thread) == writer

@@ -8,7 +8,7 @@ use crate::program::{Ended, TestDir, finish, schedule, skip_missing, stormglass}
 
 const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/conflicts/store.toml");
 
-/// It grants the lock to every client. All but the first start only when that one has had 60 answers.
+/// It grants the lock to every client. All but the first start only when that one has had 6 answers.
 const NO_LOCK: &str = r#"
 import json, pathlib, sys, time
 gate = pathlib.Path(sys.argv[1])
@@ -16,7 +16,7 @@ if json.loads(input())["value"]["process"] > 0:
     while not gate.exists(): time.sleep(0.02)
 print(json.dumps({"id": 0, "type": "ok"}), flush=True)
 for count, request in enumerate(map(json.loads, sys.stdin)):
-    if count == 60: gate.touch()
+    if count == 6: gate.touch()
     print(json.dumps({"id": request["id"], "type": "ok"}), flush=True)
 "#;
 
