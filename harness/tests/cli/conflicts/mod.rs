@@ -8,11 +8,11 @@ use crate::program::{Ended, TestDir, finish, schedule, skip_missing, stormglass}
 
 const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/conflicts/store.toml");
 
-/// It grants the lock to every client. All but the first start only when that one has had 6 answers.
+/// It grants the lock to every client. Clients 1 and 2 start only when client 0 has had 6 answers.
 const NO_LOCK: &str = r#"
 import json, pathlib, sys, time
 gate = pathlib.Path(sys.argv[1])
-if json.loads(input())["value"]["process"] > 0:
+if json.loads(input())["value"]["process"] in (1, 2):
     while not gate.exists(): time.sleep(0.02)
 print(json.dumps({"id": 0, "type": "ok"}), flush=True)
 for count, request in enumerate(map(json.loads, sys.stdin)):
@@ -44,6 +44,7 @@ fn live_a_lock_with_one_client_is_unknown_and_its_history_alone_claims_less() {
         return;
     }
     let dir = TestDir::new();
+    dir.file("gate", "");
     let results = run_without_lock(&dir, "-c 1 --min-operations 30 --op-timeout 20s").with_code(2).json();
     assert_eq!(results["coverage"]["missing_conflict"], "lock");
     assert!(results["reason"].as_str().unwrap().contains("--concurrency 2"), "{results}");
