@@ -52,7 +52,8 @@ fn live_a_lock_with_one_client_is_unknown_and_its_history_alone_claims_less() {
     let of_clients = dir.history().into_iter().filter(|event| event["process"] != "nemesis");
     let lines: Vec<String> = of_clients.map(|event| format!("{event}\n")).collect();
     let file = dir.file("imported.jsonl", &lines.concat());
-    let checked = finish(stormglass(["check", &file, "--checker", "lock-safety"])).with_code(0);
+    let checked =
+        finish(stormglass(["check", &file, "--checker", "lock-safety", "--format", "json"])).with_code(0);
     assert!(checked.stdout.contains("No client asked for a lock"), "{}", checked.stdout);
 }
 

@@ -143,6 +143,8 @@ impl Overview {
         let mut warnings = warnings(results, &log, &addresses);
         warnings.extend(crate::account::maelstrom::differences::warnings(results, history, &log));
         let mut explanation = Explanation::with_log(results, history, &log);
+        let untested = results.coverage.missing_conflict.filter(|_| results.exit_code == exit_code::VALID);
+        explanation.notes.extend(untested.map(|conflict| conflict.absence() + "."));
         let promise = crate::account::promise::line(results);
         let judgement = Judgement::of(results, history, &log);
         if log.phases.is_empty() {
@@ -185,9 +187,6 @@ impl Overview {
         let mut claims = claims::all(results, history, &log, &plan);
         if results.exit_code == exit_code::VALID {
             explanation.notes.extend(claims::not_claimed(&claims));
-            explanation
-                .notes
-                .extend(results.coverage.missing_conflict.map(|conflict| conflict.absence() + "."));
         }
         claims.extend(timeouts.as_deref().map(claims::of_timeouts));
         let deployment = deployment_of(&log);
