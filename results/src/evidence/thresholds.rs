@@ -121,7 +121,7 @@ pub mod bursts {
     /// A burst holds the load back, so it waits for its answers for at most this long.
     pub const MAX_WAIT: Duration = Duration::from_secs(2);
     /// An address that fails so many first connections serves no reads.
-    pub(crate) const FIRST_TRIES: u32 = 3;
+    pub(crate) const FIRST_TRIES: u32 = 4;
     /// Connections that are this far apart do not overflow the short queue of a port.
     pub(crate) const SPACING: Duration = Duration::from_millis(2);
     /// Bursts grow no further once half of their answers take this long.
@@ -132,8 +132,9 @@ pub mod bursts {
     /// An address passes after so many connections in a row, or the bursts that fit into this time.
     pub(crate) const CLEAN: u32 = 64;
     pub(crate) const TIME_FOR_CLEAN: Duration = Duration::from_millis(300);
-    /// After a failure, it needs this many times as much.
-    pub(crate) const AFTER_FAILURE: u32 = 4;
+    /// After a failure, it needs enough to reach every one of eight workers again.
+    pub(crate) const CLEAN_AFTER_FAILURE: u32 = 256;
+    pub(crate) const TIME_AFTER_FAILURE: Duration = Duration::from_secs(8);
     /// Fewer bursts cannot show that failures persist.
     pub(crate) const MIN_BURSTS: usize = 4;
     /// The rest after a failed burst doubles from the first to the usual one, or to the longest if a limit may be why.

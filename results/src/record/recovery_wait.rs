@@ -167,6 +167,10 @@ impl ClientsSeen {
 pub enum ConnectionDoubt {
     /// The service turned a burst away before any fault, so it got only a few.
     Limited,
+    /// It took only small bursts before the faults, so later ones may drop connections or hang.
+    Cramped,
+    /// Bursts kept failing with timeouts, while their answers were slow too.
+    Overloaded,
     /// All of them failed, although the kept ones had passed and no fault came since.
     LockedOut,
     /// Only from version 0.7: requests failed after the service was back, and then no longer.

@@ -91,7 +91,7 @@ impl Sender {
             held.push(client);
             match outcome {
                 Outcome::Fail(error) | Outcome::Info(error) if error.cause != ErrorCause::Contention => {
-                    burst.note_error(&error.into_fields());
+                    burst.note_error(&error.into_fields(), latency);
                 }
                 _ => burst.answers.push(latency),
             }
@@ -107,7 +107,10 @@ impl Sender {
 async fn ask(opener: &dyn OpenClient, home: usize, read: &Op) -> (Outcome, Option<Box<dyn Client>>) {
     let process = Process::client(home as u64).unwrap_or(Process::NEMESIS);
     match opener.open(home, process).await {
-        Ok(mut client) => (client.invoke_with_cause(read).await, Some(client)),
+        Ok(mut client) => {
+            let outcome = client.invoke_with_cause(read).await;
+            (outcome, Some(client))
+        }
         Err(reason) => (Outcome::fail(reason), None),
     }
 }
@@ -142,7 +145,8 @@ impl Bursts {
             let mut ladder = Ladder::new(most, clients, SLOW_RECOVERY);
             while let Some(step) = ladder.step() {
                 sleep(step.rest).await;
-                ladder.note(&sender.send(home, step, sender.wait, &mut JoinSet::new()).await);
+                let wait = if step.size == 1 { plan.op_timeout } else { sender.wait };
+                ladder.note(&sender.send(home, step, wait, &mut JoinSet::new()).await);
             }
             let Some(baseline) = ladder.baseline() else { continue };
             let BurstBaseline { size, is_limited, .. } = baseline;
@@ -157,14 +161,23 @@ impl Bursts {
         self.addresses.iter().any(|address| address.baseline.is_limited)
     }
 
+    /// Returns whether every address took bursts that are larger than the load.
+    pub(in crate::engine) fn have_room(&self) -> bool {
+        self.addresses.iter().all(|address| address.baseline.has_room)
+    }
+
+    /// Returns whether a busy machine may be why the address of this turn fails.
+    pub(in crate::engine) fn is_overloaded(&self, turn: Turn) -> bool {
+        self.addresses[turn.address].test.as_ref().is_some_and(|(_, test)| test.is_overloaded())
+    }
+
     /// Returns the next burst, or `None` if every address that serves the load takes them as it did.
     pub(in crate::engine) fn next_turn(&mut self) -> Option<Turn> {
         let Bursts { recorder, addresses, .. } = self;
-        let mut turns = addresses.iter_mut().enumerate().filter_map(|(index, address)| {
+        addresses.iter_mut().enumerate().find_map(|(index, address)| {
             let step = recorder.ledger(|ledger| address.next_step(ledger))??;
             Some(Turn { address: index, step })
-        });
-        turns.next()
+        })
     }
 
     /// Sends the burst of a turn whose rest is over.
@@ -205,6 +218,15 @@ impl Bursts {
         true
     }
 
+    /// Returns whether the load has shown since the healing which addresses serve. A client may have left its own.
+    fn are_known(&self, waited: Duration) -> bool {
+        let serving = |ledger: &Ledger| -> Vec<Option<bool>> {
+            self.addresses.iter().map(|address| ledger.serves_reads(address.home)).collect()
+        };
+        let serving = self.recorder.ledger(serving).unwrap_or_default();
+        waited >= MAX_WAIT || serving.contains(&Some(true)) && !serving.contains(&None)
+    }
+
     /// Sends the bursts that the nemesis asks for between faults, until the future is dropped. Failures that prove
     /// nothing hold a fault back for up to `limit`.
     pub(in crate::engine) async fn serve(&mut self, parts: &Parts, status: &LoadStatus, limit: Duration) {
@@ -212,6 +234,9 @@ impl Bursts {
             sleep(POLL_INTERVAL).await;
             let Some(since) = parts.connections().wanted_since() else { continue };
             let waited = Duration::from_nanos(self.recorder.now().saturating_sub(since));
+            if !self.are_known(waited) {
+                continue;
+            }
             let turn = self.next_turn();
             let is_failing = turn.is_some_and(|turn| self.failure(turn).is_some());
             let is_open = |turn: &Turn| is_failing || waited < limit || !self.has_repeated(*turn);
@@ -232,7 +257,7 @@ impl Bursts {
 
 impl Address {
     fn next_step(&mut self, ledger: &Ledger) -> Option<BurstStep> {
-        if !ledger.serves_reads(self.home) {
+        if ledger.serves_reads(self.home) != Some(true) {
             return None;
         }
         let healed_at = ledger.healed_at();

@@ -22,7 +22,7 @@ impl Lockout {
     pub(super) fn pause_after(&mut self, thread: u32, completion: &Event) -> Option<Duration> {
         let last = self.0.remove(&thread);
         let error = completion.extra.as_ref()?.error.as_ref()?.as_str()?;
-        let pause = last.map_or(FIRST_PAUSE, |last| MAX_PAUSE.min(2 * last));
+        let pause = last.map_or(FIRST_PAUSE, |last| MAX_PAUSE.min(last * 2));
         is_dropped_connection(error).then(|| *self.0.entry(thread).or_insert(pause))
     }
 }

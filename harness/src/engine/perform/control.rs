@@ -23,6 +23,7 @@ use crate::engine::run::context::SUITE_VARIABLE;
 use crate::faults::runner::{MAX_EXTENSION, record_event};
 use crate::recorder::Recorder;
 
+const NO_FAULTS: &str = "none";
 const SHORTEST: Duration = Duration::from_secs(1);
 /// The time that the run has beside its load.
 const OVERHEAD: Duration = Duration::from_secs(600);
@@ -38,14 +39,18 @@ pub(super) fn record(plan: &Plan, recorder: &Recorder, progress: &Progress, inte
     let Some(history) = recorder.history() else { return };
     let Some(list) = FailingList::of(&history, &NemesisLog::of(&history)) else { return };
     let mut control = None;
-    if !plan.backend.kind().capabilities().is_shared() && plan.driven.is_none() {
+    let is_fresh = !plan.backend.kind().capabilities().is_shared() && plan.driven.is_none();
+    if is_fresh && (plan.schedule.steps.is_empty() || plan.args.faults.as_deref() == Some(NO_FAULTS)) {
+        // A run without faults is its own control. That also keeps a control from starting another.
+        control = Some(history);
+    } else if is_fresh {
         progress.println(&format!(
             "only the reads of a list fail; repeating {} operations on a fresh system without faults",
             list.operations
         ));
         match perform(&without_faults(&plan.args, &list), &recorder.beside(""), interrupt) {
             Ok(history) => control = history,
-            Err(error) => tracing::warn!(%error, "cannot perform the run without faults"),
+            Err(error) => progress.warn(recorder, &format!("the run without faults failed: {error}")),
         }
     }
     record_event(recorder, &list.compare(control.as_ref()));
@@ -53,7 +58,7 @@ pub(super) fn record(plan: &Plan, recorder: &Recorder, progress: &Progress, inte
 
 fn without_faults(args: &RunArgs, list: &FailingList) -> RunArgs {
     RunArgs {
-        faults: Some("none".to_owned()),
+        faults: Some(NO_FAULTS.to_owned()),
         profile: None,
         max_faults: None,
         when: None,

@@ -163,7 +163,11 @@ fn note_on_control(record: &Record<'_>) -> Option<String> {
 pub(super) fn lead_with_slow_recovery(record: &Record<'_>, explanation: &mut Explanation) {
     let events = record.log.marks_of::<SlowRecoveryEvent>();
     let times = events.filter_map(|mark| Some(SlowRecoveryEvent::from_value(&mark.value)?.seconds));
-    let Some(seconds) = times.max_by(f64::total_cmp) else { return };
+    let Some(seconds) =
+        times.max_by(f64::total_cmp).filter(|_| record.results.recovery.recovered == Some(true))
+    else {
+        return;
+    };
     let slowness = format!("the system needed {seconds:.0} s to recover");
     match explanation.outcome {
         Outcome::Valid => explanation.title = format!("{}, but {slowness}", explanation.title),

@@ -12,8 +12,8 @@ use checkers::Extra;
 use crate::evidence::ledger::Ledger;
 use crate::evidence::sample::Sample;
 use crate::evidence::thresholds::bursts::{
-    AFTER_FAILURE, BASELINE, CLEAN, FIRST_REST, FIRST_TRIES, MAX_REST, MIN_BURSTS, MIN_SIZE, SLOW, SPACING,
-    TIME_FOR_BASELINE, TIME_FOR_CLEAN, USUAL_REST,
+    BASELINE, CLEAN, CLEAN_AFTER_FAILURE, FIRST_REST, FIRST_TRIES, MAX_REST, MIN_BURSTS, MIN_SIZE, SLOW,
+    SPACING, TIME_AFTER_FAILURE, TIME_FOR_BASELINE, TIME_FOR_CLEAN, USUAL_REST,
 };
 use crate::evidence::thresholds::shares::{MIN_FAILURES, OFTEN, PROOF_OF_SHARE, SUSPICION};
 use crate::evidence::thresholds::{DELAYED, NOTICEABLE};
@@ -48,12 +48,14 @@ pub struct Burst {
     /// They were refused, closed or answered with 503. A limit does that, and so can a broken process.
     turned_away: u32,
     failed: u32,
+    /// The longest time until an error.
+    slowest_error: Duration,
     error: Option<String>,
 }
 
 impl Burst {
     /// Counts a connection by the fields that its completion would have.
-    pub fn note_error(&mut self, fields: &Extra) {
+    pub fn note_error(&mut self, fields: &Extra, latency: Duration) {
         let wording = Wording::of(Some(fields));
         if wording.is_rate_limit() {
             self.throttled += 1;
@@ -64,11 +66,20 @@ impl Burst {
         } else {
             self.failed += 1;
         }
+        self.slowest_error = self.slowest_error.max(latency);
         self.error = Some(shorten(&wording::text(Some(fields)), MAX_ERROR_CHARS));
     }
 
     fn failures(&self) -> u32 {
         self.turned_away + self.failed + self.unanswered
+    }
+
+    /// Returns whether its failures are timeouts that the answers only just escaped. Beside a broken process, the
+    /// others stay quick.
+    fn was_too_much(&self) -> bool {
+        let timeout = if self.unanswered > 0 { self.took } else { self.slowest_error };
+        let slowest = self.answers.iter().copied().max().unwrap_or_default();
+        timeout > self.median().max(Duration::from_nanos(NOTICEABLE)) && slowest * 4 >= timeout * 3
     }
 
     fn median(&self) -> Duration {
@@ -92,9 +103,8 @@ pub struct BurstBaseline {
     pub is_limited: bool,
     spacing: Duration,
     usual: Sample,
-    median: Duration,
     /// Without room for a burst beside the load, a connection that is turned away or hangs shows nothing.
-    has_room: bool,
+    pub has_room: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -114,7 +124,7 @@ pub struct Ladder {
     largest: u32,
     /// The most connections that the load has.
     of_load: u32,
-    /// The largest burst that it has taken.
+    /// The answers in the largest burst that it has taken.
     reached: u32,
     baseline: BurstBaseline,
     took: Duration,
@@ -136,7 +146,6 @@ impl Ladder {
                 is_limited: false,
                 spacing: Duration::ZERO,
                 usual: Sample { good: 0.0, bad: 0.0 },
-                median: Duration::ZERO,
                 has_room: false,
             },
             took: Duration::ZERO,
@@ -156,14 +165,17 @@ impl Ladder {
             Rung::First(_) if is_served => {
                 self.reached = 1;
                 self.baseline.usual.good = 1.0;
+                self.step.rest = Duration::ZERO;
                 self.step.size = self.largest.min(2 * MIN_SIZE);
                 self.rung = Rung::Climbing;
             }
-            Rung::First(failures) if failures + 1 < FIRST_TRIES && burst.unanswered == 0 => {
-                self.rung = Rung::First(failures + 1);
+            // A proxy accepts connections before the application behind it answers. Waiting in vain counts twice.
+            Rung::First(failures) if failures + burst.unanswered + 1 < FIRST_TRIES => {
+                self.rung = Rung::First(failures + burst.unanswered + 1);
+                self.rest(FIRST_REST.max(self.step.rest * 2));
             }
             Rung::Climbing => self.climb(burst),
-            Rung::Resting if !is_served && !self.patience.is_zero() => self.rest(2 * self.step.rest),
+            Rung::Resting if !is_served && !self.patience.is_zero() => self.rest(self.step.rest * 2),
             Rung::First(_) | Rung::Resting | Rung::Over => self.rung = Rung::Over,
         }
     }
@@ -171,7 +183,7 @@ impl Ladder {
     fn climb(&mut self, burst: &Burst) {
         let size = self.step.size;
         let is_refused = are_many(burst.turned_away + burst.throttled, size);
-        let is_delayed = burst.answers.iter().any(|latency| latency.as_nanos() >= DELAYED.into());
+        let is_delayed = burst.answers.iter().any(|latency| *latency >= Duration::from_nanos(DELAYED));
         let is_failing = burst.unanswered > 0 || are_many(burst.failures() + burst.throttled, size);
         // A process may have been cold, or the queue of its port short.
         if (is_failing || is_delayed) && !is_refused && self.step.spacing.is_zero() {
@@ -184,11 +196,11 @@ impl Ladder {
             self.rung = if is_failing { Rung::Resting } else { Rung::Over };
             return self.rest(FIRST_REST);
         }
-        self.reached = size;
+        // A few failures may be those beyond a limit on open connections.
+        self.reached = burst.answers.len() as u32;
         self.took += burst.took;
         self.baseline.spacing = self.step.spacing;
-        self.baseline.median = burst.median();
-        self.baseline.has_room = size >= self.of_load + MIN_SIZE;
+        self.baseline.has_room = self.reached >= self.of_load + MIN_SIZE;
         self.baseline.usual.good += burst.answers.len() as f64;
         self.baseline.usual.bad += f64::from(burst.failures());
         let has_enough = self.baseline.usual.total() >= BASELINE || self.took >= TIME_FOR_BASELINE;
@@ -214,9 +226,10 @@ impl Ladder {
 pub struct BurstTest {
     baseline: BurstBaseline,
     step: BurstStep,
-    /// Every burst that counts.
+    /// Every burst so far.
     samples: Vec<Sample>,
-    has_failed: bool,
+    /// For each burst that has failed, whether it may only have been too much for a busy machine.
+    failures: Vec<bool>,
     /// The connections and the time of the bursts since the last one that failed.
     clean: u32,
     clean_for: Duration,
@@ -246,7 +259,7 @@ impl BurstTest {
             baseline,
             step: BurstStep { rest: Duration::ZERO, size: baseline.size, spacing: baseline.spacing },
             samples: Vec::new(),
-            has_failed: false,
+            failures: Vec::new(),
             clean: 0,
             clean_for: Duration::ZERO,
             was_turned_away: false,
@@ -272,10 +285,13 @@ impl BurstTest {
         if self.hangs() {
             return Some(BurstStep { rest: USUAL_REST, size: 0, ..self.step });
         }
-        let times = if self.has_failed { AFTER_FAILURE } else { 1 };
-        let is_clean = self.clean >= times * CLEAN || self.clean_for >= times * TIME_FOR_CLEAN;
+        let is_clean = if self.failures.is_empty() {
+            self.clean >= CLEAN || self.clean_for >= TIME_FOR_CLEAN
+        } else {
+            self.clean >= CLEAN_AFTER_FAILURE || self.clean_for >= TIME_AFTER_FAILURE
+        };
         // Each burst uses up what the load needs to connect again.
-        let must_spare = self.baseline.is_limited && self.clean > 0 && !self.has_failed;
+        let must_spare = self.baseline.is_limited && self.clean > 0 && self.failures.is_empty();
         // A rest renews a limit, and repairs no process.
         let has_met_limit = self.renewals > 1;
         (!is_clean && !must_spare && !has_met_limit).then_some(self.step)
@@ -283,7 +299,7 @@ impl BurstTest {
 
     /// Takes the outcome of a step that had connections.
     pub fn note(&mut self, burst: &Burst) {
-        let BurstBaseline { usual, has_room, median, .. } = self.baseline;
+        let BurstBaseline { usual, has_room, .. } = self.baseline;
         let size = self.step.size;
         let failures = if has_room { burst.failures() } else { burst.failed };
         let sample = Sample { good: burst.answers.len() as f64, bad: failures.into() };
@@ -292,28 +308,34 @@ impl BurstTest {
         } else {
             sample.exceeds(usual) && sample.evidence_above(usual.share()) >= SUSPICION
         };
+        self.samples.push(sample);
         if !is_worse {
-            self.samples.push(sample);
+            // Small bursts can miss a broken process.
+            self.step.size = self.baseline.size.min(2 * size);
             self.clean += size;
             self.clean_for += burst.took;
             self.renewals += u32::from(std::mem::take(&mut self.was_turned_away));
             self.step.rest = Duration::ZERO;
             return;
         }
-        self.has_failed = true;
+        self.failures.push(burst.was_too_much());
         self.clean = 0;
         self.clean_for = Duration::ZERO;
         self.error = burst.error.clone().or(self.error.take());
-        self.was_turned_away = 2 * burst.turned_away > size;
-        let longest_rest = if self.was_turned_away { MAX_REST } else { USUAL_REST };
-        self.step.rest = (2 * self.step.rest).clamp(FIRST_REST, longest_rest);
-        // Beside a broken process, the others stay quick. On a busy machine, the burst itself is too much.
-        let is_slow = burst.median() > (2 * median).max(Duration::from_nanos(NOTICEABLE));
-        if (is_slow || burst.answers.is_empty()) && size > MIN_SIZE {
+        let is_shut = burst.answers.is_empty() && burst.turned_away > 0;
+        // A broken process can get one whole burst by chance.
+        self.was_turned_away = is_shut && !self.step.rest.is_zero();
+        let longest_rest = if is_shut { MAX_REST } else { USUAL_REST };
+        self.step.rest = (self.step.rest * 2).clamp(FIRST_REST, longest_rest);
+        if is_shut {
             self.step.size = (size / 2).max(MIN_SIZE);
-        } else {
-            self.samples.push(sample);
         }
+    }
+
+    /// Returns whether most of its later failures may only show a busy machine.
+    pub fn is_overloaded(&self) -> bool {
+        let later = &self.failures[self.failures.len() / 2..];
+        !self.hangs() && 2 * later.iter().filter(|was_too_much| **was_too_much).count() > later.len()
     }
 
     /// Returns whether it has sent enough to say that failures persist, or that they do not.

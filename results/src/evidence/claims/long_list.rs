@@ -30,7 +30,8 @@ pub struct FailingList {
 impl FailingList {
     /// Returns `None` unless the run would be `not recovered` only because of such reads.
     pub fn of(history: &History, log: &NemesisLog) -> Option<Self> {
-        let f = ClientsSeen::of(log)?.failing_reads()?.operation.clone()?;
+        let seen = ClientsSeen::of(log)?;
+        let f = seen.failing_reads()?.operation.as_deref()?;
         let of_clients = || history.events().filter(|event| !event.process.is_nemesis());
         let reads = || of_clients().filter(|event| event.f.as_str() == f);
         let last_success = reads().rfind(|read| read.event_type == EventType::Ok)?;
@@ -43,7 +44,7 @@ impl FailingList {
         let successes = of_clients().filter(|event| event.event_type == EventType::Ok && event.time <= until);
         let operations = successes.count() as u64;
         let took = Duration::from_nanos(until.saturating_sub(log.start_of(phase::LOAD)?));
-        Some(FailingList { f, operations, took })
+        Some(FailingList { f: f.to_owned(), operations, took })
     }
 
     /// Counts the same reads in the history of the fresh system, if there is one.
@@ -68,11 +69,14 @@ impl ClientsSeen {
     /// Returns the operation that fails most, if only reads are broken.
     fn failing_reads(&self) -> Option<&PartSeen> {
         let all = self.parts.as_deref().filter(|_| self.are_served())?;
-        if self.worst_part()?.standing() != Standing::Broken || parts::extent(all) != parts::READS {
-            return None;
-        }
+        self.worst_part().filter(|part| part.standing() == Standing::Broken)?;
         let operations = all.iter().filter(|part| part.operation.is_some() && part.address.is_none());
-        operations.max_by_key(|part| part.lately.failures())
+        let worst = operations.max_by_key(|part| (part.lately.answers() == 0, part.lately.failures()))?;
+        // Long reads keep a server busy, so that some changes time out too.
+        let mut changes = all.iter().filter(|part| part.changes == Some(true));
+        let most_changes_work = changes.all(|part| part.lately.answers() > part.lately.failures());
+        let is_only_failure = parts::extent(all) == parts::READS;
+        (is_only_failure || most_changes_work && worst.lately.answers() == 0).then_some(worst)
     }
 
     /// Says why the length of the list may explain the failed reads, if it may.

@@ -168,6 +168,11 @@ impl ClientsSeen {
         }
         match calls::reason(&self.open_calls, log) {
             Some(reason) => Some((Some(false), reason)),
+            None if self.connection_doubt == Some(ConnectionDoubt::Overloaded) => {
+                let reason = "bursts of new connections kept failing, which they did not before the faults, but their \
+                              answers were slow too; run it again on a machine that is less busy";
+                Some((None, reason.to_owned()))
+            }
             None => Some((None, part.filter(|_| self.down.damaged.is_empty())?.reason())),
         }
     }
@@ -195,7 +200,13 @@ impl ClientsSeen {
             Some(ConnectionDoubt::Limited) => {
                 return text + "; the service limits new connections, so only a few were tested";
             }
-            Some(ConnectionDoubt::MayBeLimited | ConnectionDoubt::LockedOut) | None => {}
+            Some(ConnectionDoubt::Cramped) => {
+                text += "; the service took only small bursts of new connections"
+            }
+            Some(
+                ConnectionDoubt::MayBeLimited | ConnectionDoubt::LockedOut | ConnectionDoubt::Overloaded,
+            )
+            | None => {}
         }
         match (self.least_percent, waited.filter(|_| self.counted.is_some())) {
             (Some(percent), Some(seconds)) => {

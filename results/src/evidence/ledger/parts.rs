@@ -12,7 +12,7 @@ use crate::evidence::sample::Sample;
 use crate::evidence::thresholds::SECOND;
 use crate::evidence::thresholds::ledger::{INTERVALS, RECENT};
 use crate::evidence::thresholds::outages::REFUSALS_OF_STANDBY;
-use crate::evidence::thresholds::shares::{MOSTLY, PROOF_OF_SHARE, STREAK_OF_SUSPECT};
+use crate::evidence::thresholds::shares::{MIN_FAILURES, MOSTLY, PROOF_OF_SHARE, STREAK_OF_SUSPECT};
 use crate::record::recovery_wait::{Counts, PartSeen};
 
 /// An internal error, and the errors of a gateway.
@@ -24,11 +24,13 @@ impl Ledger {
         self.see_side((client as usize % self.layout.addresses.len().max(1), false))
     }
 
-    /// Returns whether an address has lately answered the load's reads, or its changes if it has had no read.
-    pub fn serves_reads(&self, address: usize) -> bool {
+    /// Returns whether an address has lately answered the load's reads, or its changes if it has had too few reads.
+    /// Returns `None` if it has had no request since healing.
+    pub fn serves_reads(&self, address: usize) -> Option<bool> {
         let reads = self.see_side((address, false)).lately;
-        let requests = if reads.total() > 0 { reads } else { self.see_side((address, true)).lately };
-        requests.answers() > 0
+        let changes = self.see_side((address, true)).lately;
+        let serves = reads.answers() > 0 || reads.total() < MIN_FAILURES && changes.answers() > 0;
+        (reads.total() + changes.total() > 0).then_some(serves)
     }
 
     /// Returns the reads at each address that must serve them.

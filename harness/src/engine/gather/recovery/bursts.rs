@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use results::internal::{Awaited, Sought};
+use results::internal::{Awaited, ConnectionDoubt, Sought};
 use workloads::Generator;
 
 use crate::engine::gather::{Claim, Extension, HealedRun, Inquiry, waits};
@@ -58,19 +58,34 @@ fn after(run: HealedRun<'_>, time: Duration) -> u64 {
     run.recorder.now().saturating_add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))
 }
 
-/// Records an address at which the bursts keep failing, and returns whether none does.
-pub(super) async fn are_served(
+/// How the last bursts have ended.
+pub(super) enum Ending {
+    /// They left this open.
+    Served(Option<ConnectionDoubt>),
+    /// They kept failing. That is recorded.
+    Failed,
+}
+
+pub(super) async fn repeat(
     run: HealedRun<'_>,
     bursts: &mut Bursts,
     requests: &mut dyn Generator,
     load: &mut Load,
-) -> Result<bool, LoadError> {
+) -> Result<Ending, LoadError> {
     let began = run.recorder.now();
     bursts.reopen();
     let deadline = after(run, run.plan.recovery_limit);
     run.gather(&mut LastBursts { run, bursts: &mut *bursts, requests, deadline }, load).await?;
-    let failure = bursts.next_turn().and_then(|turn| bursts.failure(turn));
-    let Some(failure) = failure.filter(|_| !run.interrupt.is_raised()) else { return Ok(true) };
-    waits::record(run.recorder, Some(run.since(began).as_secs_f64()), Sought::Address(failure));
-    Ok(false)
+    let turn = bursts.next_turn().filter(|_| !run.interrupt.is_raised());
+    let doubt = match turn.and_then(|turn| Some((turn, bursts.failure(turn)?))) {
+        Some((turn, _)) if bursts.is_overloaded(turn) => Some(ConnectionDoubt::Overloaded),
+        Some((_, failure)) => {
+            waits::record(run.recorder, Some(run.since(began).as_secs_f64()), Sought::Address(failure));
+            return Ok(Ending::Failed);
+        }
+        None if bursts.are_limited() => Some(ConnectionDoubt::Limited),
+        None if !bursts.have_room() => Some(ConnectionDoubt::Cramped),
+        None => None,
+    };
+    Ok(Ending::Served(doubt))
 }

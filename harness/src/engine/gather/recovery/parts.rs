@@ -10,6 +10,7 @@ use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
 
 use super::RecoveryPhase;
+use super::bursts::Ending;
 use super::rare_reads::WithRareReads;
 use super::until_settled::{Claims, UntilSettled};
 use crate::engine::gather::first_reads::RareRead;
@@ -37,12 +38,11 @@ impl Parts<'_> {
     /// Returns whether the clients may now give up their connections, to try their changes on new ones too.
     async fn send_bursts(&mut self, load: &mut Load) -> Result<bool, LoadError> {
         let Some(mut bursts) = load.bursts.take() else { return Ok(true) };
-        let are_served =
-            super::bursts::are_served(self.phase.run, &mut bursts, &mut self.requests, load).await?;
-        let are_limited = bursts.are_limited();
+        let ending = super::bursts::repeat(self.phase.run, &mut bursts, &mut self.requests, load).await?;
         load.bursts = Some(bursts);
-        self.seen.connection_doubt = are_limited.then_some(ConnectionDoubt::Limited);
-        Ok(are_served && !are_limited)
+        let Ending::Served(doubt) = ending else { return Ok(false) };
+        self.seen.connection_doubt = doubt;
+        Ok(matches!(doubt, None | Some(ConnectionDoubt::Cramped)))
     }
 
     fn note_open_calls(&mut self, timed_out_by: u64) {

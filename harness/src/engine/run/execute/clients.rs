@@ -78,6 +78,8 @@ impl Phases<'_> {
         let is_of_others =
             |node: &String| self.plan.target.roles().iter().any(|role| !role.is_own && role.has(node));
         let own_nodes = self.plan.nodes.iter().filter(|node| !is_of_others(node));
-        self.runner.parts.connections().own_nodes = own_nodes.cloned().collect();
+        let mut test = self.runner.parts.connections();
+        test.own_nodes = own_nodes.cloned().collect();
+        test.follows_every_fault = self.plan.has_own_code() && bursts.have_room();
     }
 }

@@ -43,7 +43,7 @@ pub(in crate::faults::runner) struct BetweenFaults {
     last_end: Option<u64>,
     /// The workers that are silent for longer than is usual.
     late_workers: Vec<String>,
-    /// Whether the next step may restart a process that only new connections would show to be broken.
+    /// Whether the next step may restart or hide a process that only new connections would show to be broken.
     may_hide_damage: bool,
     test: JoinSet<()>,
 }
@@ -178,7 +178,7 @@ impl BetweenFaults {
         let late = std::mem::take(&mut self.late_workers);
         let Some(settings) = &runner.parts.settings else { return };
         let were_failing = std::mem::take(&mut runner.parts.connections().is_failing);
-        if were_failing && self.may_hide_damage {
+        if were_failing && step.fault.brings_down() {
             let warning = "new connections kept failing between two faults, and the schedule left no time to see \
                            whether that ends; set `awaits_recovery` on the step that restarts the service";
             runner.warn(warning.to_owned());

@@ -28,10 +28,10 @@ fn send(step: BurstStep, open: u32, now: &mut Duration, service: &mut impl Servi
         match service(*now, position) {
             Reply::Served(latency) => burst.answers.push(latency),
             Reply::Hangs => burst.unanswered += 1,
-            Reply::Closed => burst.note_error(&error.into_fields()),
+            Reply::Closed => burst.note_error(&error.into_fields(), QUICK),
             Reply::Status(status) => {
                 error.code = Some(status.to_string());
-                burst.note_error(&error.into_fields());
+                burst.note_error(&error.into_fields(), QUICK);
             }
         }
     }
@@ -116,11 +116,27 @@ fn steady_errors_pass_but_do_not_cover_for_a_broken_process() {
 }
 
 #[test]
-fn a_burst_that_is_too_much_for_a_busy_machine_becomes_smaller() {
-    let busy = |_: Duration, position: u32| {
-        if position < CLIENTS + 8 { Reply::Served(30 * QUICK) } else { Reply::Status(500) }
+fn timeouts_show_a_busy_machine_only_if_the_answers_were_nearly_as_slow() {
+    for (answers_ms, error_ms, is_overloaded) in
+        [([100, 300, 480], 500, true), ([10, 20, 90], 500, false), ([200, 300, 400], 5, false)]
+    {
+        let mut test = BurstTest::against(baseline_of(&mut healthy()).0.unwrap());
+        let mut burst = Burst { answers: answers_ms.map(Duration::from_millis).to_vec(), ..Burst::default() };
+        let error = model::answer::ErrorCause::Unserved.error("no free connection");
+        burst.note_error(&error.into_fields(), Duration::from_millis(error_ms));
+        test.note(&burst);
+        assert_eq!(test.is_overloaded(), is_overloaded, "{answers_ms:?}");
+    }
+}
+
+#[test]
+fn a_broken_process_that_gets_whole_bursts_by_turns_is_not_taken_for_a_limit() {
+    let mut bursts = 0;
+    let uneven = move |_: Duration, position: u32| {
+        bursts += u32::from(position == CLIENTS);
+        if bursts % 2 == 1 { Reply::Status(503) } else { SERVED }
     };
-    assert!(!is_accused(healthy(), busy));
+    assert!(is_accused(healthy(), uneven));
 }
 
 #[test]
