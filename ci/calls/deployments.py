@@ -52,7 +52,7 @@ class RequestError(Exception):
 
 @dataclass
 class Run:
-    """Speaks docs/reference/test-protocol.md, one request at a time."""
+    """Speaks harness/testing/PROTOCOL.md, one request at a time."""
 
     process: subprocess.Popen[str]
 

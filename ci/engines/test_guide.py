@@ -1,4 +1,4 @@
-"""Runs docs/containers/pods.md on what that page assumes. Arguments: PROGRAM [FLAG OF ci/samples...]."""
+"""Runs the manual's guide to pods on what that guide assumes. Arguments: PROGRAM [FLAG OF ci/samples...]."""
 
 import os
 import subprocess
@@ -10,6 +10,7 @@ from engine import REPOSITORY, run
 from etcd_pods import MANIFESTS
 from image import load_stand_ins
 
+GUIDE = REPOSITORY / "docs/systems/containers.md#test-pods-in-kubernetes"
 # The page has these names.
 AGENT_IMAGE = "registry.example.org/stormglass:0.8.0-base"
 NAMESPACES = {"etcd": "etcd", "redis": "cache"}
@@ -25,7 +26,7 @@ def main() -> int:
         run("kubectl", f"--namespace={namespace}", "apply", f"--filename={MANIFESTS}/{name}.yaml")
     for name, namespace in NAMESPACES.items():
         run("kubectl", f"--namespace={namespace}", "rollout", "status", f"statefulset/{name}", "--timeout=4m")
-    command = [str(REPOSITORY / "ci/samples"), *sys.argv[2:], str(REPOSITORY / "docs/containers/pods.md")]
+    command = [str(REPOSITORY / "ci/samples"), *sys.argv[2:], str(GUIDE)]
     environment = os.environ | {"STORMGLASS": str(PROGRAM)}
     return subprocess.run(command, env=environment, check=False, timeout=TIMEOUT_SECONDS).returncode
 

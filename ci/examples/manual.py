@@ -9,6 +9,13 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 EXACT = "output"
 VARYING = "output varies"
+# These pages of the user documentation lie beside their code, and have commands.
+BESIDE_CODE = (
+    "harness/src/drivers/reference_table/README.md",
+    "targets/helpers/WORKLOADS.md",
+    "targets/helpers/simulated/README.md",
+    "targets/textbook/README.md",
+)
 FENCED = re.compile(r"^(?P<fence>`{3,})(?P<mark>[^\n`]*)\n(?P<text>.*?)^(?P=fence)$", re.DOTALL | re.MULTILINE)
 
 
@@ -63,9 +70,23 @@ class File:
 
 def pages() -> list[Path]:
     """Leaves out the guides that need an engine, which ci/examples/container-guides runs."""
-    with_containers = {*ROOT.glob("docs/containers/*.md"), ROOT / "docs/own/scenarios.md"}
+    with_containers = {ROOT / "docs/systems/containers.md", ROOT / "docs/own/scenarios.md"}
     in_docs = sorted(set(ROOT.glob("docs/**/*.md")) - with_containers)
-    return [ROOT / "README.md", *in_docs]
+    return [ROOT / "README.md", *in_docs, *(ROOT / name for name in BESIDE_CODE)]
+
+
+def only_section(page: str, anchor: str) -> str:
+    """Blanks the text outside one `##` section, which keeps the offsets and line numbers of that section."""
+
+    def blank(text: str) -> str:
+        return re.sub(".", " ", text)
+
+    prose = FENCED.sub(lambda block: blank(block[0]), page)
+    for section in re.finditer(r"^## (?P<title>[^\n]+).*?(?=^## |\Z)", prose, re.DOTALL | re.MULTILINE):
+        if re.sub(r"[^\w-]", "", section["title"].lower().replace(" ", "-")) == anchor:
+            start, end = section.span()
+            return blank(page[:start]) + page[start:end]
+    raise PageError(f"the page has no `##` heading with the anchor `{anchor}`")
 
 
 def is_complete(text: str) -> bool:

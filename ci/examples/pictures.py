@@ -7,7 +7,7 @@ from pathlib import Path
 from manual import ROOT, PageError
 
 BROWSER_TESTS = ROOT / "results/tests/pages"
-PAGES = [ROOT / f"docs/results/{name}.md" for name in ("report", "hunt", "serve")]
+PAGES = [ROOT / f"docs/results/{name}.md" for name in ("reports", "hunts")]
 LIMIT_SECONDS = 900
 
 

@@ -7,7 +7,8 @@ only its verdict must repeat. A line `…` stands for lines that are left out; -
 The samples of a page run in order, in one Bash, in a directory with a copy of examples/. Commands without output do
 not run. A comment `# exits with 1` gives an exit code, and a command that exits with 254 shows its error. A code block
 whose first line is a comment with a file name becomes that file. STORMGLASS names the binary; the default is the debug
-build. ci/examples/container-guides runs the pages that need containers.
+build. `PAGE#ANCHOR` runs only the `##` section with that anchor. ci/examples/container-guides runs the pages that need
+containers.
 """
 
 import argparse
@@ -69,11 +70,13 @@ def printed(page: Path, text: str, options: Options) -> list[tuple[Output, str]]
     return samples
 
 
-def check(page: Path, options: Options) -> Outcome:
-    name = os.path.relpath(page)
+def check(argument: Path, options: Options) -> Outcome:
+    name = os.path.relpath(argument)
+    file_name, _, anchor = argument.name.partition("#")
+    page = argument.with_name(file_name)
     try:
         original = page.read_text()
-        samples = printed(page, original, options)
+        samples = printed(page, manual.only_section(original, anchor) if anchor else original, options)
     except (OSError, PageError) as error:
         return Outcome(problems=[f"{name}: {error}"])
     outcome = Outcome(samples=len(samples))
@@ -103,7 +106,7 @@ def check(page: Path, options: Options) -> Outcome:
 
 def main() -> int:
     parser = argparse.ArgumentParser("ci/samples", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("pages", nargs="*", type=Path, metavar="PAGE", help="default: README.md and all of docs/")
+    parser.add_argument("pages", nargs="*", type=Path, metavar="PAGE", help="default: the whole manual")
     parser.add_argument("--update", action="store_true", help="rewrite stale output")
     parser.add_argument("--varying", action="store_true", help="also run the samples marked `output varies`")
     parser.add_argument("--pictures", action="store_true", help="take the pictures again, and rewrite their pages")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints three tables of docs/about/measurements.md and ci/measure/README.md.
+"""Prints three tables of ci/measure/README.md.
 
 Usage: ci/measure/scorecard.py STORMGLASS systems|stampede|clients
 

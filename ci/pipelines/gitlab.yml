@@ -1,7 +1,7 @@
 # GitLab CI for this repository. Include it, or copy it to .gitlab-ci.yml.
 #
 # Every push runs the smoke suite, and a schedule runs the nightly suite in four shards. Only the nightly suite needs
-# a privileged runner, for its disk and packet faults (see docs/ci/without-privileges.md).
+# a privileged runner, for its disk and packet faults (see docs/ci/hosts.md).
 include:
   - local: ci/pipelines/gitlab-template.yml
     inputs:

@@ -18,10 +18,10 @@ class Samples(unittest.TestCase):
     def setUp(self):
         self.page = Path(self.enterContext(tempfile.TemporaryDirectory())) / "page.md"
 
-    def finish(self, code, text, *arguments):
+    def finish(self, code, text, *arguments, section=""):
         self.page.write_text(text)
         environment = os.environ | {"STORMGLASS": shutil.which("echo")}
-        command = [CI / "samples", *arguments, self.page]
+        command = [CI / "samples", *arguments, f"{self.page}{section}"]
         done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done.stdout
@@ -50,6 +50,17 @@ class Samples(unittest.TestCase):
         first = sample("mkdir sub && cd sub\nfor n in 1 2; do\n  last=$n\ndone\nfalse  # exits with 1", "")
         file = "```toml\n# a.toml\nit's = 1\n```\n"
         self.finish(0, first + file + sample("echo $last \\\n  $(tail -1 ../sub/a.toml)", "2 it's = 1\n"))
+
+    def test_a_section_runs_and_is_updated_alone(self):
+        def page(output):
+            other = sample("false", "")
+            own = f"```text\n## No heading\n```\n### Step\n{sample('echo new', output)}"
+            return f"## First\n{other}## The `second` one\n{own}## Third\n{other}"
+
+        self.assertIn("one:19: the output is stale", self.finish(1, page("old\n"), section="#the-second-one"))
+        self.finish(0, page("old\n"), "--update", section="#the-second-one")
+        self.assertEqual(self.page.read_text(), page("new\n"))
+        self.assertIn("no `##` heading", self.finish(1, page("new\n"), section="#fourth"))
 
     def test_a_wrong_exit_code_fails_even_an_update(self):
         self.assertIn("exited with 0, not 1", self.finish(1, sample("true  # exits with 1\necho a", ""), "--update"))

@@ -16,7 +16,7 @@ pub const ROW_EXISTS: &str = "conflict: the key already has a row";
 /// The register that holds the last id.
 pub const LAST_ID: &str = "id";
 
-/// A parsed request. `docs/reference/clients.md` specifies each one.
+/// A parsed request. `targets/helpers/README.md` specifies each one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Action<'a> {

@@ -4,7 +4,7 @@
 //!
 //! - **Workload.** `workloads/src/NAME.rs` and `workloads/src/lib.rs`. Every target with the required capabilities
 //!   then offers it. Tests require a section in `harness/src/drivers/reference_table/table.txt`, a case in
-//!   `targets/tests/it/program_workloads.rs`, a row in `docs/reference/clients.md` and in
+//!   `targets/tests/it/program_workloads.rs`, a row in `targets/helpers/README.md`, a mention in
 //!   `docs/reference/workloads.md`, and a file in `examples/workloads/built-in/`. If its anomalies need certain
 //!   sizes, state them in `needs`.
 //! - **Workload with a new operation.** Also `workloads/src/{capability,action}.rs`, and the capability in the
@@ -19,7 +19,7 @@ use crate::operation::Operation;
 
 /// A group of operations that a system supports and a workload requires.
 ///
-/// `docs/reference/clients.md` specifies the operations.
+/// `targets/helpers/README.md` specifies the operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Capability {

@@ -12,7 +12,7 @@ from operators.lab import Lab, Process, until
 from operators.store import PROBE_PREFIX, USER_KEYS, Store
 
 SERVERS = Path(os.environ.get("STORMGLASS_SERVERS", Path(__file__).resolve().parents[3] / "target/servers")).resolve()
-# The user that docs/reference/endpoints.md recommends.
+# The user that docs/systems/running-servers.md recommends.
 ACL = (
     "~stormglass-* +ping +info +role +select +asking +cluster|slots +cluster|myid +cluster|info +cluster|nodes "
     "+hset +hdel +hvals +exists +unlink +del +get +set +incrby +eval +pexpire +sadd +smembers "

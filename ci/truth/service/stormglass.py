@@ -1,7 +1,7 @@
 """Connects a client to Stormglass: subclass `Client` and pass the class to `serve`.
 
 `stormglass new` wrote this file. It needs Python 3.10 and no packages. The methods and their
-outcomes are described in docs/reference/clients.md of Stormglass.
+outcomes are described in targets/helpers/README.md of Stormglass.
 """
 
 from __future__ import annotations

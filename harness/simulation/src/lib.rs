@@ -2,7 +2,7 @@
 //!
 //! Implement [`Server`], a state machine without sockets, threads or a clock. Then call [`explore`] in a test, or
 //! [`main`] in a program that has every command of `stormglass` and your server as a target. That target also runs as
-//! real processes. Start at `examples/store.rs` and `docs/results/simulation.md`.
+//! real processes. Start at `examples/store.rs` and `docs/own/simulation.md`.
 
 use std::fmt;
 use std::process::ExitCode;

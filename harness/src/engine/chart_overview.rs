@@ -36,6 +36,6 @@ pub(super) fn explain(name: &str) -> String {
          --namespace NAMESPACE --agent-image IMAGE \\\n    \
          --workload set --faults crash@primaries\n\n\
          TARGET is a server such as `redis` or `postgres`, or your target file. For a Helm release, SELECTOR is usually \
-         `app.kubernetes.io/instance=RELEASE`. See docs/containers/pods.md for IMAGE."
+         `app.kubernetes.io/instance=RELEASE`. See docs/systems/containers.md for IMAGE."
     )
 }

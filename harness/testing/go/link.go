@@ -35,7 +35,7 @@ type answer struct {
 	Complaint *int
 }
 
-// A link is one process of `stormglass drive`; see docs/reference/test-protocol.md.
+// A link is one process of `stormglass drive`; see harness/testing/PROTOCOL.md.
 type link struct {
 	command *exec.Cmd
 	input   io.WriteCloser

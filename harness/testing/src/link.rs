@@ -1,4 +1,4 @@
-//! The process `stormglass drive` and its pipes; see docs/reference/test-protocol.md.
+//! The process `stormglass drive` and its pipes; see harness/testing/PROTOCOL.md.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, Read, Write};

@@ -119,8 +119,9 @@ fn each_workload_names_a_bug_under_kills_and_accepts_the_correct_store() {
 #[ignore = "slow: run by ci/nightly"]
 fn the_documented_write_skew_is_allowed_only_by_the_weaker_level() {
     let page = include_str!("../../../docs/reference/workloads.md");
+    let lines = page.lines().filter(|line| line.contains("--workload write-skew"));
     let commands: Vec<_> =
-        page.lines().filter_map(|line| line.strip_prefix("stormglass run ")?.split('#').next()).collect();
+        lines.filter_map(|line| line.strip_prefix("stormglass run ")?.split('#').next()).collect();
     for (at, code, expected) in [(0, 1, "Write skew"), (1, 0, "The check found G2-item")] {
         if installed() {
             let text = words(&decided(&TestDir::new(), commands[at], 1000).with_code(code));

@@ -246,7 +246,7 @@ fn copy_survives_a_power_failure() {
 #[ignore = "slow: run by ci/nightly"]
 fn documented_example_runs() {
     let Some(dir) = test_dir() else { return };
-    let page = include_str!("../../../docs/reference/target-files.md");
+    let page = include_str!("../../../docs/own/target-files.md");
     dir.file("replicas.toml", include_str!("../../../examples/targets/replicas.toml"));
     let section = page.split_once("### Kept clusters").unwrap().1.replace("examples/targets/", "./");
     let lines: Vec<&str> =

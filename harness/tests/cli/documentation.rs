@@ -43,7 +43,18 @@ fn pages_in(folder: &Path) -> Vec<(PathBuf, String)> {
 }
 
 fn files() -> Vec<PathBuf> {
-    let mut files = vec![root().join("README.md")];
+    let pages = [
+        "README.md",
+        "examples/jobs/README.md",
+        "examples/kafka/README.md",
+        "harness/src/drivers/reference_table/README.md",
+        "targets/helpers/README.md",
+        "targets/helpers/WORKLOADS.md",
+        "targets/helpers/simulated/README.md",
+        "targets/quorum-kv/README.md",
+        "targets/textbook/README.md",
+    ];
+    let mut files: Vec<PathBuf> = pages.iter().map(|page| root().join(page)).collect();
     for folder in ["docs", "ci/pipelines", "ci/suites", "examples/tiny-store"] {
         files.extend(files_in(&root().join(folder)));
     }

@@ -6,13 +6,11 @@ use serde_json::Value as Json;
 
 use crate::program::{finish, stormglass};
 
-const DATABASES: &str = include_str!("../../../docs/reference/databases.md");
-const ENDPOINTS: &str = include_str!("../../../docs/reference/endpoints.md");
-const ETCD: &str = include_str!("../../../docs/systems/etcd.md");
+const DATABASES: &str = include_str!("../../../docs/systems/databases.md");
+const ENDPOINTS: &str = include_str!("../../../docs/systems/running-servers.md");
 const FAULTS: &str = include_str!("../../../docs/reference/faults.md");
 const LOCKS: &str = include_str!("../../../docs/systems/locks.md");
 const MEASUREMENTS: &str = include_str!("../../../docs/about/measurements.md");
-const REDIS: &str = include_str!("../../../docs/systems/redis.md");
 const WORKLOADS: &str = include_str!("../../../docs/reference/workloads.md");
 
 /// The entries of one topic of `stormglass list`.
@@ -83,9 +81,10 @@ fn every_real_system_has_a_row_with_its_default_workload() {
 }
 
 #[test]
-fn every_workload_has_a_row() {
-    let workloads = Listing::of("workloads");
-    assert_eq!(column(WORKLOADS, "| workload | checks that |", 0), workloads.names());
+fn every_workload_is_documented() {
+    for name in Listing::of("workloads").names() {
+        assert!(WORKLOADS.contains(&format!("`{name}`")), "the page on workloads does not name {name}");
+    }
 }
 
 #[test]
@@ -100,11 +99,17 @@ fn the_documented_options_exist() {
             }
         }
     }
-    for (listing, page, name) in
-        [(&targets, REDIS, "redis"), (&targets, ETCD, "etcd"), (&workloads, LOCKS, "lock")]
-    {
-        for setting in column(page, "| `--opt` |", 0) {
-            listing.assert_has_option(name, setting);
+    for setting in column(DATABASES, "| `--opt` of `redis` |", 0) {
+        targets.assert_has_option("redis", setting);
+    }
+    for setting in column(LOCKS, "| `--opt` |", 0) {
+        workloads.assert_has_option("lock", setting);
+    }
+    for name in ["redis", "etcd"] {
+        for flags in column(DATABASES, &format!("| to test | flags of `stormglass run {name}` |"), 1) {
+            for setting in flags.split("--opt ").skip(1) {
+                targets.assert_has_option(name, setting.trim_start_matches('\''));
+            }
         }
     }
 }
@@ -129,7 +134,7 @@ fn every_fault_is_documented() {
                 let is_documented = variety == "NAME"
                     || code_spans(row[1]).contains(&variety)
                     || on_endpoints.iter().any(|span| span.split('=').next() == Some(name.as_str()))
-                    || [FAULTS, ETCD].iter().any(|page| page.contains(&format!("`{name}`")));
+                    || [FAULTS, DATABASES].iter().any(|page| page.contains(&format!("`{name}`")));
                 assert!(is_documented, "{name}");
             }
         }
@@ -154,7 +159,7 @@ fn the_documented_anomalies_exist() {
         (WORKLOADS, "| anomaly |", 0),
         (WORKLOADS, "| workload | what clients do |", 2),
         (DATABASES, "| database | level |", 4),
-        (REDIS, "| `--opt delivery` |", 3),
+        (DATABASES, "| `--opt delivery` |", 3),
     ] {
         for name in column(page, header, index) {
             assert!(known.contains(name), "{name} is not an anomaly");

@@ -14,7 +14,7 @@ fn has_servers() -> bool {
 
 /// Returns the arguments of the `run` command in the documentation that contains `word`.
 fn documented(word: &str) -> String {
-    let blocks = include_str!("../../../docs/reference/target-files.md").split("```");
+    let blocks = include_str!("../../../docs/own/target-files.md").split("```");
     let mut commands = blocks.filter_map(|block| block.strip_prefix("sh\nstormglass run "));
     let command = commands.find(|command| command.contains(word)).unwrap();
     command.split('#').next().unwrap().replace('\\', "")

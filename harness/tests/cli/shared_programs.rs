@@ -197,7 +197,7 @@ sys.stdin.read()
 
 #[tokio::test]
 async fn the_documented_lines_are_sent_and_accepted() {
-    let page = include_str!("../../../docs/reference/client-protocol.md");
+    let page = include_str!("../../../targets/helpers/PROTOCOL.md");
     let lines = page.split(['\n', '`']).filter(|text| text.starts_with(r#"{"id":"#));
     let lines: Vec<Json> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
     let [

@@ -2,7 +2,7 @@
 
 use crate::program::{TestDir, finish, stormglass};
 
-const PAGE: &str = include_str!("../../../docs/reference/workload-files.md");
+const PAGE: &str = include_str!("../../../docs/own/workloads-and-models.md");
 
 /// Returns the path of a file in `examples/workloads`.
 fn example(name: &str) -> String {
@@ -22,13 +22,15 @@ fn live_a_file_passes_the_token_of_an_answer_to_the_next_operation() {
 }
 
 #[test]
-fn live_the_documented_commands_run_and_store_no_url_password_of_an_option() {
+fn live_the_documented_file_runs_and_stores_no_url_password_of_an_option() {
     let dir = TestDir::new();
     let text = PAGE.split("```").find_map(|block| block.strip_prefix("toml\n# hot-key.toml\n")).unwrap();
     dir.file("hot-key.toml", &format!("{text}[options]\ndb.default = 'db://user:hunter1@localhost'"));
-    for line in PAGE.lines().filter_map(|line| line.strip_prefix("stormglass ")) {
-        let short = "--faults none -n 1 -t 500ms --rate 200 --opt db=db://user:hunter2@localhost";
-        let line = line.replace("--faults kill", short);
+    for line in [
+        "run raft-kv --workload hot-key.toml --faults none -n 1 -t 500ms --rate 200 \
+         --opt db=db://user:hunter2@localhost",
+        "check runs/latest --workload hot-key.toml",
+    ] {
         let mut command = stormglass(line.split_whitespace());
         command.current_dir(dir.path());
         finish(command).without_violation();

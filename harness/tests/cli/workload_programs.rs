@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::program::{Ended, Running, TestDir, finish, stormglass};
 
-const PAGE: &str = include_str!("../../../docs/reference/workload-programs.md");
+const PAGE: &str = include_str!("../../../targets/helpers/WORKLOADS.md");
 const EXAMPLE: &str = "examples/workloads/programs/";
 const SHORT: &str = "--nodes 1 --faults none --time-limit 500ms --rate 300 --min-operations 50";
 const DECREASING: &str = r#"{"time":1,"process":1,"type":"invoke","f":"read","value":["k0",null]}

@@ -42,7 +42,7 @@ pub(crate) struct Excuse {
     pub(crate) reason: String,
 }
 
-/// `docs/reference/verdicts.md` describes each rule.
+/// `results/FORMATS.md` describes each rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ExcuseRule {

@@ -73,7 +73,7 @@ async function serve() {
 }
 
 try {
-  await {report, hunt, serve}[pageName]();
+  for (const part of {reports: [report, serve], hunts: [hunt]}[pageName]) await part();
 } finally {
   await browser.close();
 }

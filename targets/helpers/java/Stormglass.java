@@ -13,7 +13,7 @@ import java.util.stream.*;
  * the constructor to {@link #serve}.
  *
  * <p>{@code stormglass new} wrote this file. It needs Java 17 and no libraries. The methods and their
- * outcomes are described in docs/reference/clients.md of Stormglass.
+ * outcomes are described in targets/helpers/README.md of Stormglass.
  */
 public abstract class Stormglass {
     // These fields are set between the constructor and `connect`.

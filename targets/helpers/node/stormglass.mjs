@@ -1,7 +1,7 @@
 // Connects a client to Stormglass: extend `Client` and pass the class to `serve`.
 //
 // `stormglass new` wrote this file. It needs Node.js 26 and no packages. The methods and their
-// outcomes are described in docs/reference/clients.md of Stormglass.
+// outcomes are described in targets/helpers/README.md of Stormglass.
 
 import { fstatSync, readFileSync } from "node:fs";
 import { createConnection } from "node:net";

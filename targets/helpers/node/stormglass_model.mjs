@@ -1,6 +1,6 @@
 // Gives Stormglass a model of your system: write `step`, and pass it to `serve`.
 //
-// `stormglass new` wrote this file. It needs Node.js 26 and no packages. docs/reference/model-programs.md
+// `stormglass new` wrote this file. It needs Node.js 26 and no packages. targets/helpers/WORKLOADS.md
 // of Stormglass describes models.
 
 import process from "node:process";

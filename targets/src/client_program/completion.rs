@@ -1,7 +1,7 @@
 //! Turns the `ok` answer of a client program or an HTTP target into the value that the history records.
 //!
 //! A checker must not blame the system for an answer that has the wrong shape, so each operation of
-//! `docs/reference/clients.md` has a rule here. The runner then compares the content with the request.
+//! `targets/helpers/README.md` has a rule here. The runner then compares the content with the request.
 
 mod rules;
 mod types;

@@ -1,5 +1,5 @@
 //! The helper files, which implement the client protocol for programs in other languages.
-//! `docs/reference/clients.md` describes them.
+//! `targets/helpers/README.md` describes them.
 
 /// `stormglass.py`.
 pub static PYTHON: &str = include_str!("../../helpers/python/stormglass.py");

@@ -1,5 +1,5 @@
 //! Runs a user's client program and exchanges JSON lines with it over standard input and output.
-//! `docs/reference/client-protocol.md` specifies the protocol.
+//! `targets/helpers/PROTOCOL.md` specifies the protocol.
 //!
 //! Each client process in the history has at most one operation in flight. It is one OS process, unless
 //! the program offers to serve several clients.

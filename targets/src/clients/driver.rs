@@ -13,7 +13,7 @@
 //!   can name a replica. Otherwise `Protocol::digests`, as in `targets/src/clients/nats/digest.rs`.
 //! - **etcd call.** Its method and messages in `targets/src/clients/etcd/api.rs`, for both interfaces.
 //! - **Redis command in a workload.** `targets/src/clients/redis/{keys,usage}.rs`,
-//!   `targets/src/existing_servers/footprint/preflight.rs` and the ACL in `docs/reference/endpoints.md`.
+//!   `targets/src/existing_servers/footprint/preflight.rs` and the ACL in `docs/systems/running-servers.md`.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -58,7 +58,7 @@ pub mod web;
 pub mod zookeeper;
 
 /// Client programs that users supply. They exchange JSON lines with the harness over standard input and output,
-/// as `docs/reference/clients.md` specifies.
+/// as `targets/helpers/README.md` specifies.
 pub mod external {
     pub use crate::client_program::{
         ExternalClient, Hello, Hit, PROTOCOL, Program, ProgramFault, ProgramHandle, Programs, STILL_STARTING,

@@ -1,4 +1,4 @@
-//! The `[cluster]` table. `docs/reference/target-files.md` documents each field.
+//! The `[cluster]` table. `docs/own/target-files.md` documents each field.
 //!
 //! A new field of a step belongs here and in `step.rs`. `formation.rs` runs the steps.
 

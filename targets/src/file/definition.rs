@@ -1,4 +1,4 @@
-//! The top-level fields of a target file. `docs/reference/target-files.md` documents each field.
+//! The top-level fields of a target file. `docs/own/target-files.md` documents each field.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -1,6 +1,6 @@
 //! Targets defined by a TOML file that says how to start the servers and how to connect to them.
 //!
-//! [`load`] parses a file, and `docs/reference/target-files.md` documents the format. Validation renders every template
+//! [`load`] parses a file, and `docs/own/target-files.md` documents the format. Validation renders every template
 //! for every node before any server starts.
 //!
 //! | Module | Contents |

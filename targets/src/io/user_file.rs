@@ -1,4 +1,4 @@
-//! Reads user-supplied files up to a size limit. `docs/reference/file-formats.md` lists the limits.
+//! Reads user-supplied files up to a size limit. `docs/reference/files.md` lists the limits.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};

@@ -227,19 +227,24 @@ fn rejects_log_probe_without_a_readable_log() {
 
 #[test]
 fn docs_have_valid_examples_and_cover_every_field() {
-    let page = |name| fs::read_to_string(examples().join("../../docs/reference").join(name)).unwrap();
-    let docs = page("target-files.md") + &page("requests.md") + &page("membership.md");
+    let page = |name| fs::read_to_string(examples().join("../../docs").join(name)).unwrap();
+    let docs = page("own/target-files.md") + &page("reference/membership.md");
     let blocks: Vec<&str> =
         docs.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    assert_eq!(error_of(blocks[0]), "nothing");
+    let block = |start: &str| *blocks.iter().find(|block| block.starts_with(start)).expect(start);
+    let inline = |start: &str| docs.split('`').find(|span| span.starts_with(start)).expect(start);
+    assert_eq!(error_of(block("# mystore.toml")), "nothing");
     // The other blocks are fragments.
     let http = "protocol = \"http\"\nwrite = { path = \"/\" }";
     let http = VALID.replace("protocol = \"redis\"", http);
-    let rules = blocks.last().unwrap();
-    assert_eq!(error_of(&format!("{http}{}{rules}", blocks[2..=3].concat())), "nothing");
+    let settings = format!("[changed_settings]\n{}\n", inline("sync-mode ="));
+    assert_eq!(
+        error_of(&[http.as_str(), &settings, block("[cluster]"), block("[client.read]")].concat()),
+        "nothing"
+    );
     let with_option = format!(
         "options.isolation = 'serializable'\nnode.command = 'db'\nclient = {{ protocol = 'mysql', address = '{{{{ node.ip }}}}:1' }}\n{}",
-        blocks[1]
+        block("[workload_defaults]")
     );
     assert_eq!(error_of(&with_option), "nothing");
     // Every field that an "unknown field" error lists must be documented.
@@ -342,7 +347,7 @@ fn the_example_systems_are_valid() {
 
 #[test]
 fn the_documented_file_for_a_database_without_a_package_is_valid() {
-    let page = include_str!("../../../docs/reference/databases.md");
+    let page = include_str!("../../../docs/systems/databases.md");
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("cockroach.toml");
     fs::write(&path, page.split("```toml").nth(1).unwrap().split("```").next().unwrap()).unwrap();

@@ -132,7 +132,7 @@ fn every_workload_accepts_the_correct_store_and_names_the_anomaly_of_a_faulty_on
         ("write-skew", "snapshots", "G2-item"),
     ];
     assert!(workloads::all().iter().map(|entry| entry.name).eq(cases.map(|(name, ..)| name)));
-    let docs = include_str!("../../../docs/reference/clients.md");
+    let docs = include_str!("../../../targets/helpers/README.md");
     for (workload, bug, anomaly) in cases {
         assert!(docs.contains(&format!("| `{workload}` |")), "{workload} is not documented");
         let (verdict, text) = run_and_check(workload, "none", "");

@@ -1,7 +1,7 @@
 //! The designs from which people learn distributed systems, each as a [`serving::simple::Server`] with seeded bugs.
 //!
 //! They are written to be read and tested, not to be deployed: none of them compacts its log. Each seeded bug stands
-//! next to the rule that it breaks, under a comment `BUG <name>`. `docs/start/course.md` walks through them.
+//! next to the rule that it breaks, under a comment `BUG <name>`. `targets/textbook/README.md` walks through them.
 //!
 //! | module | target | design |
 //! |---|---|---|

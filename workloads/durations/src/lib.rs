@@ -1,5 +1,5 @@
 //! The syntax of durations in files, flags and options: a number and a unit, as in `200ms` or `1.5m`.
-//! `docs/reference/file-formats.md` specifies it.
+//! `docs/reference/files.md` specifies it.
 //!
 //! This is a crate because the workloads and the built-in servers both need it, and share no other.
 

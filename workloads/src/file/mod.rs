@@ -1,4 +1,4 @@
-//! Workloads written in TOML, as `docs/reference/workload-files.md` describes them. Start at [`Definition`].
+//! Workloads written in TOML, as `docs/own/workloads-and-models.md` describes them. Start at [`Definition`].
 //!
 //! ```
 //! use workloads::Workload;

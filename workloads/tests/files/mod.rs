@@ -41,8 +41,10 @@ fn examples() -> Vec<Definition> {
         let (name, _) = block.trim_start_matches("# ").split_once(".toml").unwrap();
         Definition::parse(name, name, block.split_once("```").unwrap().0).unwrap()
     };
-    let page = read("../docs/reference/workload-files.md");
-    page.split("```toml\n").skip(1).map(parse).chain(files_in("workloads")).collect()
+    let page = read("../docs/own/workloads-and-models.md");
+    // `ci/samples` and `ci/examples/run` run the files that name programs.
+    let has_no_program = |block: &&str| !block.split_once("```").unwrap().0.contains("python3");
+    page.split("```toml\n").skip(1).filter(has_no_program).map(parse).chain(files_in("workloads")).collect()
 }
 
 fn example(name: &str) -> FileWorkload {

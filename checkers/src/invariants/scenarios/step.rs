@@ -1,4 +1,4 @@
-//! The values of the operations `setup`, `do` and `look`. `docs/reference/scenarios.md` lists their fields.
+//! The values of the operations `setup`, `do` and `look`. `checkers/SCENARIOS.md` lists their fields.
 
 use serde::Serialize;
 

@@ -128,7 +128,7 @@ pub enum Bench {
 
 /// Start a system for a test library, and take its requests on standard input
 #[derive(Debug, Args)]
-#[command(after_help = "See docs/reference/test-protocol.md.")]
+#[command(after_help = "See harness/testing/PROTOCOL.md.")]
 pub(crate) struct DriveArgs {
     #[command(flatten)]
     pub(crate) run: crate::engine::flags::RunArgs,

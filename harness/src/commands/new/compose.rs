@@ -156,7 +156,7 @@ impl Subject {
             }
         };
         format!(
-            "Created {dir} (see docs/containers/compose.md):
+            "Created {dir} (see docs/systems/containers.md):
 
   1. {first}
   2. Build or pull the images, and run:

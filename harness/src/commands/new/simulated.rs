@@ -92,7 +92,7 @@ pub(super) fn next_steps(dir: &str, language: SimulatedLanguage) -> String {
   stormglass hunt target.toml --budget 30s
   {test}
 
-Then replace the register in {} by your server (see docs/own/simulated-programs.md).",
+Then replace the register in {} by your server (see docs/own/simulation.md).",
         shlex::try_quote(dir).unwrap_or_default(),
         files[0].0,
     );

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `table` | reads `table.txt` |
 //! | `judge` | simulates a run, and checks its history in each way that a user can |
-//! | `page` | the excerpt in `docs/reference/workloads.md` |
+//! | `page` | the excerpt in this folder's `README.md` |
 //!
 //! `STORMGLASS_TABLE=set` limits the test to the sections whose heading starts like that. The name of a
 //! behavior limits it to that store.

@@ -1,10 +1,10 @@
-//! Keeps the excerpt of the table in `docs/reference/workloads.md` true. `UPDATE_DOCS=1` rewrites it.
+//! Keeps the excerpt of the table in this folder's `README.md` true. `UPDATE_DOCS=1` rewrites it.
 
 use workloads::internal::reference::Behavior;
 
 use super::table::{self, Expected};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/workloads.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/drivers/reference_table/README.md");
 
 fn behaviors() -> String {
     let kind = |it: Behavior| if it.is_broken() { "broken" } else { "correct" };
@@ -47,6 +47,6 @@ fn the_page_on_workloads_shows_the_table() {
     }
     assert!(
         page == updated,
-        "docs/reference/workloads.md differs from table.txt; run this test with UPDATE_DOCS=1"
+        "reference_table/README.md differs from table.txt; run this test with UPDATE_DOCS=1"
     );
 }

@@ -1,7 +1,7 @@
 //! Receives what workers report about their jobs, and records it in the history.
 //!
 //! One attempt at a job is one connection, so the end of a worker shows without its help. A report is recorded before
-//! it is answered, which makes the order of the events that of the work. `docs/reference/clients.md` has the protocol.
+//! it is answered, which makes the order of the events that of the work. See `targets/helpers/PROTOCOL.md`.
 
 use std::collections::{HashMap, HashSet};
 use std::io;

@@ -18,7 +18,7 @@ pub(super) fn validate(
         let possible = all.iter().filter(|target| target.capabilities().embedded.is_some());
         let names: Vec<&str> = possible.map(|target| target.name()).collect();
         return bad(format!(
-            "{} cannot be simulated; choose one of {}, or see docs/results/simulation.md for your own server",
+            "{} cannot be simulated; choose one of {}, or see docs/own/simulation.md for your own server",
             target.name(),
             names.join(", ")
         ));

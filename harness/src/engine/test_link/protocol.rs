@@ -1,4 +1,4 @@
-//! The messages between a test library and its run. `docs/reference/test-protocol.md` documents them.
+//! The messages between a test library and its run. `harness/testing/PROTOCOL.md` documents them.
 
 use serde::Deserialize;
 

@@ -1,4 +1,4 @@
-//! Runs a checker program. `docs/reference/workload-programs.md` specifies its input and answer.
+//! Runs a checker program. `targets/helpers/WORKLOADS.md` specifies its input and answer.
 
 use std::path::PathBuf;
 use std::time::Instant;

@@ -1,5 +1,5 @@
 //! Talks to a generator program on a thread of its own, so that the load never waits for it.
-//! `docs/reference/workload-programs.md` specifies the messages.
+//! `targets/helpers/WORKLOADS.md` specifies the messages.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,4 +1,4 @@
-"""The process `stormglass drive` and its pipes; see docs/reference/test-protocol.md."""
+"""The process `stormglass drive` and its pipes; see harness/testing/PROTOCOL.md."""
 
 from __future__ import annotations
 

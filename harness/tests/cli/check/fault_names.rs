@@ -4,11 +4,11 @@ use serde_json::{Value as Json, json};
 
 use crate::program::{TestDir, finish, stormglass};
 
-const FORMATS: &str = include_str!("../../../../docs/reference/file-formats.md");
+const FORMATS: &str = include_str!("../../../../results/FORMATS.md");
 
 /// Returns the names of the nemesis events that the manual reserves.
 fn reserved_names() -> Vec<&'static str> {
-    let (_, section) = FORMATS.split_once("### Other nemesis events").unwrap();
+    let (_, section) = FORMATS.split_once("## Other nemesis events").unwrap();
     let rows = section.lines().take_while(|line| !line.starts_with("## ")).filter(|it| it.starts_with("| `"));
     let cells = rows.skip(1).filter_map(|row| row.split('|').nth(1));
     cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()

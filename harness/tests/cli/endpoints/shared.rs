@@ -163,7 +163,7 @@ fn live_renamed_and_forbidden_commands_are_announced() {
 
 /// Runs every workload as the documented user, and asserts that no server denied anything.
 fn assert_documented_acl_suffices(servers: &[Redis], database: u32) {
-    let page = include_str!("../../../../docs/reference/endpoints.md");
+    let page = include_str!("../../../../docs/systems/running-servers.md");
     let block = page.split("```").find_map(|block| block.strip_prefix("text\nACL ")).unwrap();
     for redis in servers {
         assert_eq!(

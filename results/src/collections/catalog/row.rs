@@ -66,7 +66,7 @@ impl Status {
     }
 }
 
-/// A run as `stormglass serve` lists it. `docs/results/serve.md` describes its JSON.
+/// A run as `stormglass serve` lists it. `results/FORMATS.md` describes its JSON.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Row {

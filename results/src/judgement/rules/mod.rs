@@ -18,7 +18,7 @@
 //! - **Kind of failure.** `results/src/judgement/kind.rs`, a rule here that attaches it to its result, and its call
 //!   in `judge.rs`. A test requires a row in `harness/tests/cli/judgement/table.txt`.
 //! - **Excuse.** `ExcuseRule` in `results/src/judgement/observation.rs`, a file in `rules/` beside it, and a row in
-//!   `docs/reference/verdicts.md`.
+//!   `results/FORMATS.md`.
 //! - **Limit on availability.** `targets/src/types/availability.rs`, `harness/src/engine/{flags,plan}/limits.rs`,
 //!   `results/src/record/limits.rs`, a file in `limits/`, and an anomaly.
 

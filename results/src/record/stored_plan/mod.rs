@@ -8,7 +8,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::record::context::{Context, Pipeline};
 use crate::record::limits::Limit;
 
-/// The settings of a run, or what is known about a checked file. `docs/reference/file-formats.md` describes the
+/// The settings of a run, or what is known about a checked file. `results/FORMATS.md` describes the
 /// fields. One that a plan lacks is empty.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

@@ -1,7 +1,7 @@
 // Package stormglass connects a client to Stormglass: pass a function that connects to Serve.
 //
 // `stormglass new` wrote this file. It needs Go 1.19 on Linux and no modules. The methods and their
-// outcomes are described in docs/reference/clients.md of Stormglass.
+// outcomes are described in targets/helpers/README.md of Stormglass.
 package stormglass
 
 import (

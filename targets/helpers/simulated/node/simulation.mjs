@@ -3,7 +3,7 @@
 // A seed repeats only if the server uses `Io` for time and random numbers. The event loop never
 // runs, so there are no promises and no `setTimeout`. An exception is the node's crash, and
 // `console.log` writes to the node's log. This file needs Node.js 26 and no packages. See
-// docs/own/simulated-programs.md of Stormglass.
+// docs/own/simulation.md of Stormglass.
 //
 // To use a debugger, start the program with the arguments `--replay RUN/events.jsonl NODE`.
 

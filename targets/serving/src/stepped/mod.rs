@@ -1,4 +1,4 @@
-//! A program in any language as a simulated server. `docs/reference/simulated-programs.md` specifies the protocol.
+//! A program in any language as a simulated server. `targets/helpers/simulated/README.md` specifies the protocol.
 //!
 //! One child process holds all nodes. Each node is a [`Core`](crate::Core) here, which sends the node's events as one
 //! line and waits for the line with their effects. Timers, the disk and the status are kept on this side, so that

@@ -1,7 +1,7 @@
 //! The events and effects of a stored run, which the helpers replay without Stormglass.
 //!
 //! All nodes are in one recording, in their order, because they share a process: a library's global random numbers
-//! repeat only if the other nodes run too. `docs/reference/simulated-programs.md` specifies the format.
+//! repeat only if the other nodes run too. `targets/helpers/simulated/README.md` specifies the format.
 
 use std::cell::RefCell;
 

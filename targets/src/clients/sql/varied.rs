@@ -85,6 +85,7 @@ impl<C: Sql> Varied<C> {
             }
             Write::Update | Write::DeleteInsert => self.change(row.update(search, edit, value)).await? > 0,
         };
+        // Below `serializable`, a statement can miss a row that another transaction is creating or replacing.
         if !is_done {
             self.change(row.upsert(edit, value)).await?;
         }

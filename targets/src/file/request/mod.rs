@@ -1,5 +1,5 @@
 //! One request of a target file, for the rules of the `http` protocol and for scenarios.
-//! `docs/reference/requests.md` documents each field.
+//! `docs/own/target-files.md` documents each field.
 //!
 //! | module | contents |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The `[scenario.NAME]` tables. `docs/reference/scenarios.md` documents each field.
+//! The `[scenario.NAME]` tables. `docs/own/scenarios.md` documents each field.
 //!
 //! | module | contents |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Reads the `[role.NAME]` tables. `docs/reference/services.md` documents each field.
+//! Reads the `[role.NAME]` tables. `docs/own/services.md` documents each field.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -167,7 +167,7 @@ impl Drafts {
             }
         }
         format!(
-            "Created {}. Scenarios drafted: {} (see docs/reference/drafts.md).{counts}
+            "Created {}. Scenarios drafted: {} (see docs/own/scenarios.md).{counts}
 
   1. In target.toml, check how the service starts, and add its login.
   2. See which scenarios work, and correct or delete the others:

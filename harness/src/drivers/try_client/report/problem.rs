@@ -20,7 +20,7 @@ pub(crate) static WRONG_ANSWER: Problem = Problem {
     name: "wrong-answer",
     level: Level::Error,
     reason: "The answer is a client mistake, so no run can be valid.",
-    remedy: "Correct what the answer above names; docs/reference/clients.md has the shapes.",
+    remedy: "Correct what the answer above names; targets/helpers/README.md has the shapes.",
 };
 
 pub(crate) static BROKEN_RULE: Problem = Problem {

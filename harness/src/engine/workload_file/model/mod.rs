@@ -1,5 +1,5 @@
 //! Checks linearizability against a model that a program of the user defines.
-//! `docs/reference/model-programs.md` specifies the protocol.
+//! `targets/helpers/WORKLOADS.md` specifies the protocol.
 //!
 //! | module | purpose |
 //! |---|---|

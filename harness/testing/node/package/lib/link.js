@@ -1,4 +1,4 @@
-// One process of `stormglass drive`, and the requests on its pipes. See docs/reference/test-protocol.md.
+// One process of `stormglass drive`, and the requests on its pipes. See harness/testing/PROTOCOL.md.
 "use strict";
 
 const { spawn } = require("node:child_process");

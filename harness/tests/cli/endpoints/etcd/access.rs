@@ -28,7 +28,7 @@ fn enable_auth(etcd: &mut Etcd) {
 
 /// Creates the user with the commands in the manual, and returns the options to log in.
 pub(super) fn add_documented_user(etcd: &mut Etcd) -> &'static str {
-    let manual = include_str!("../../../../../docs/systems/etcd.md");
+    let manual = include_str!("../../../../../docs/systems/databases.md");
     configure(etcd, manual.lines().filter_map(|line| line.strip_prefix("etcdctl ")));
     enable_auth(etcd);
     LOGIN

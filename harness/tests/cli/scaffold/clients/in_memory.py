@@ -1,4 +1,4 @@
-"""Every method of docs/reference/clients.md, for a run with one client."""
+"""Every method of targets/helpers/README.md, for a run with one client."""
 
 import stormglass
 

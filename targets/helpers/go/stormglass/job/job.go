@@ -1,7 +1,7 @@
 // Package job reports the attempts of a job function to Stormglass.
 //
 // It is apart from package stormglass, which redirects the standard output of every program that
-// imports it. It needs Go 1.19 and no modules. See docs/reference/clients.md of Stormglass.
+// imports it. It needs Go 1.19 and no modules. See targets/helpers/README.md of Stormglass.
 package job
 
 import (

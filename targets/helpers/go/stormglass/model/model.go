@@ -1,6 +1,6 @@
 // Package model gives Stormglass a model of your system: fill in a Model, and pass it to Serve.
 //
-// `stormglass new` wrote this file. It needs Go 1.19 and no other module. docs/reference/model-programs.md
+// `stormglass new` wrote this file. It needs Go 1.19 and no other module. targets/helpers/WORKLOADS.md
 // of Stormglass describes models.
 package model
 

@@ -3,7 +3,7 @@
 //
 // A seed repeats only if the server uses IO for time and random numbers, starts no goroutines,
 // and sorts the keys of a map before it ranges over them. A panic is the node's crash, and
-// fmt.Println writes to the node's log. See docs/own/simulated-programs.md of Stormglass.
+// fmt.Println writes to the node's log. See docs/own/simulation.md of Stormglass.
 //
 // To use a debugger, start the program with the arguments `--replay RUN/events.jsonl NODE`.
 package simulation

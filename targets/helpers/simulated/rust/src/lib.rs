@@ -2,7 +2,7 @@
 //!
 //! A seed repeats only if the server uses [`Io`] for time and random numbers, starts no threads, and never iterates
 //! over a `HashMap`. A panic is the node's crash, and `println!` writes to the node's log. The feature `tokio` adds
-//! `AsyncServer`. See docs/own/simulated-programs.md of Stormglass.
+//! `AsyncServer`. See docs/own/simulation.md of Stormglass.
 //!
 //! To use a debugger, start the program with the arguments `--replay RUN/events.jsonl NODE`.
 //!
