@@ -260,7 +260,7 @@ impl Address {
         if ledger.serves_reads(self.home) != Some(true) {
             return None;
         }
-        let healed_at = ledger.healed_at();
+        let healed_at = ledger.fault_ended_at().unwrap_or(0);
         if self.test.take_if(|(since, _)| *since != healed_at).is_some() {
             self.requests = JoinSet::new();
         }

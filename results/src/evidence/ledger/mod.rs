@@ -73,6 +73,8 @@ pub struct Ledger {
     is_setting_up: bool,
     has_had_fault: bool,
     healed_at: u64,
+    /// Unlike `healed_at`, this stays when a step is skipped.
+    fault_ended_at: Option<u64>,
     first_served_at: Option<u64>,
     /// For each address, its first success since a healing.
     served_again_at: BTreeMap<usize, u64>,
@@ -106,6 +108,7 @@ impl Ledger {
             is_setting_up: false,
             has_had_fault: false,
             healed_at: 0,
+            fault_ended_at: None,
             first_served_at: None,
             served_again_at: BTreeMap::new(),
             resumed_at: 0,
@@ -165,7 +168,12 @@ impl Ledger {
 
     /// Returns when the last fault was healed, or without faults when the recovery phase began.
     pub fn last_healing(&self) -> u64 {
-        if self.has_had_fault { self.healed_at } else { self.end_of_load.end }
+        self.fault_ended_at.unwrap_or(self.end_of_load.end)
+    }
+
+    /// Returns when the last fault was healed, if one was.
+    pub fn fault_ended_at(&self) -> Option<u64> {
+        self.fault_ended_at
     }
 
     /// Returns from when on every address that serves has been asked since then. The time in which the load only
@@ -228,6 +236,7 @@ impl Ledger {
                 self.in_force.extend(id.filter(|_| outcome.is_none_or(|it| it.as_str() != "skipped")));
             } else if action == Some(Action::Heal) {
                 self.in_force.retain(|other| Some(*other) != id);
+                self.fault_ended_at = id.map(|_| event.time).or(self.fault_ended_at);
             }
             // The final healing has no id, and is recorded also if nothing was left to heal.
             if action.is_some() && id.is_some() {

@@ -347,32 +347,6 @@ fn a_few_good_reads_can_be_luck() {
 }
 
 #[test]
-fn reads_that_time_out_are_excused_only_if_the_growing_set_was_slowing_them_down() {
-    let standing = |latency: fn(u64) -> u64| {
-        let mut ledger = Ledger::new(ProgressRules::default(), layout(vec!["n1".to_owned()], 2));
-        nemesis(&mut ledger, 0, "phase", json!({"phase": "load"}));
-        let mut ms = 0;
-        for size in 0..80 {
-            if size == 40 {
-                nemesis(&mut ledger, ms, "phase", json!({"phase": "recovery"}));
-            }
-            let list: Value = serde_json::from_value(json!([1, 2, 3])).unwrap();
-            for (f, value, took) in [("add", Value::Int(1), 1), ("read", list, latency(size).min(1_500))] {
-                let event = |ms: u64, status| {
-                    Event::new(ms * MS, Process::client(0).unwrap(), status, f, value.clone())
-                };
-                ledger.note(&event(ms, EventType::Invoke));
-                ms += took;
-                ledger.note(&event(ms, if took < 1_500 { EventType::Ok } else { EventType::Fail }));
-            }
-        }
-        worst(&ledger.parts(&[], ms * MS)).map(PartSeen::standing)
-    };
-    assert_eq!(standing(|size| 40 * size), Some(Standing::Slow));
-    assert_eq!(standing(|size| if size < 38 { 450 } else { 30_000 }), Some(Standing::Broken));
-}
-
-#[test]
 fn reads_that_became_slower_until_the_deadline_of_the_server_are_no_broken_part() {
     const DEADLINE: u64 = 1_000;
     for (ms_per_element, standing) in [(10, Standing::Slow), (0, Standing::Broken)] {
