@@ -245,7 +245,9 @@ impl Headroom {
         let mut gauge = gauge.lock().await;
         let mut look = self.classify(&mut gauge).await;
         for _ in 1..FIRST_LOOKS {
-            if matches!(look, Err(NoReading::Down(_))) {
+            // The page with the quota of etcd has a timeout of its own.
+            let lacks_limit = look.as_ref().is_ok_and(|server| server.first.limit.is_none());
+            if lacks_limit || matches!(look, Err(NoReading::Down(_))) {
                 look = self.classify(&mut gauge).await;
             }
         }
