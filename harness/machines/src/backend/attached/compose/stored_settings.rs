@@ -13,6 +13,8 @@ use crate::backend::kubectl::{list, text};
 
 /// PostgreSQL's files of settings, in the order in which it reads them.
 const FILES: [&str; 2] = ["postgresql.conf", "postgresql.auto.conf"];
+/// The spellings of the defaults of those settings, which the copy has too.
+const DEFAULTS: [&str; 6] = ["on", "true", "yes", "1", "", "read committed"];
 const MAX_VISITS: usize = 200_000;
 
 /// Returns each setting about persistence, replication or isolation that the files in `dir` state.
@@ -22,13 +24,14 @@ fn stated_in(dir: &Path) -> Vec<(String, String)> {
         return Vec::new();
     }
     let files = FILES.map(|file| std::fs::read_to_string(dir.join(file)).unwrap_or_default());
-    let mut stated = BTreeMap::new();
+    let mut stated: BTreeMap<&str, &str> = BTreeMap::new();
     for line in files.iter().flat_map(|file| file.lines()) {
         let line = line.split('#').next().unwrap_or_default().trim();
         if let Some((name, value)) = line.split_once(['=', ' ', '\t']) {
             stated.insert(name, value.trim_matches(['=', ' ', '\t', '\'']));
         }
     }
+    stated.retain(|_, value| !DEFAULTS.iter().any(|default| value.eq_ignore_ascii_case(default)));
     ReportedServer::new("postgres", |name| stated.get(name).copied()).settings.into_iter().collect()
 }
 
