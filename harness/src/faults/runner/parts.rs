@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use machines::nodes::cluster::LongerWait;
 use results::internal::thresholds::workers::{GRACE_DIVISOR, MAX_GRACE};
-use results::internal::{FailedUpgradeEvent, StuckPartEvent};
+use results::internal::{FailedUpgradeEvent, PartSeen, StuckPartEvent};
 
 pub(crate) use baseline::Baseline;
 pub(super) use between_faults::{BetweenFaults, Readiness};
@@ -73,6 +73,12 @@ pub(crate) enum PartFailure {
     Upgrade(FailedUpgradeEvent),
 }
 
+/// The parts at a time when one of them was broken under load, past its limit.
+pub(crate) struct LateParts {
+    pub(crate) at: u64,
+    pub(crate) parts: Vec<PartSeen>,
+}
+
 /// What the load, the workers' reports and the nemesis share about the parts.
 #[derive(Default)]
 pub(crate) struct Parts {
@@ -81,6 +87,7 @@ pub(crate) struct Parts {
     work: Mutex<Work>,
     demand: Mutex<Demand>,
     connections: Mutex<ConnectionTest>,
+    late: Mutex<Option<LateParts>>,
     failure: OnceLock<PartFailure>,
 }
 
@@ -95,6 +102,11 @@ impl Parts {
 
     pub(crate) fn connections(&self) -> MutexGuard<'_, ConnectionTest> {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the latest such state.
+    pub(crate) fn late(&self) -> MutexGuard<'_, Option<LateParts>> {
+        self.late.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn delivery(&self) -> Option<Delivery> {

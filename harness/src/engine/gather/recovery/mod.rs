@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use results::internal::thresholds::clients::TIMEOUTS_FOR_SLOW_CONNECTIONS;
 use results::internal::{
-    ClientsSeen, DamagedServer, Exhausted, RecoveryWait, ServersDown, SlowRecoveryEvent, Sought,
+    ClientsSeen, DamagedServer, Exhausted, PartSeen, RecoveryWait, ServersDown, SlowRecoveryEvent, Sought,
 };
 use results::nemesis::NemesisLog;
 use workloads::Generator;
@@ -37,6 +37,8 @@ pub use until_serving::UntilServing;
 const WAIT_WITHOUT_SERVERS: Duration = Duration::from_secs(1);
 /// Clients that have waited for longer than any healthy answer takes were still in an outage.
 const NOTABLE_WAIT_SECONDS: f64 = 3.0;
+/// From the end of the load's last operation to this phase, when no fault is left to heal.
+const HEALING_TIME: Duration = Duration::from_secs(2);
 
 pub(in crate::engine) struct RecoveryPhase<'a> {
     pub(in crate::engine) run: HealedRun<'a>,
@@ -103,6 +105,7 @@ impl RecoveryPhase<'_> {
         let HealedRun { plan, runner, recorder, interrupt, .. } = self.run;
         let began = recorder.now();
         let was_broken = recorder.ledger(|ledger| ledger.has_broken_part(began)) == Some(true);
+        let overdue = self.overdue_parts(unhealed);
         let mut seen = match self.await_clients(load, &mut generator, blocking, unhealed, began).await? {
             ClientsWait::Interrupted => return Ok(false),
             ClientsWait::OldOnesStuck => return Ok(true),
@@ -124,6 +127,9 @@ impl RecoveryPhase<'_> {
                 return Ok(false);
             }
         }
+        if overdue.is_some() && are_served && !seen.has_broken_part(&faults) {
+            seen.parts = overdue;
+        }
         let has_recovered = are_served && !seen.has_broken_part(&faults);
         if has_recovered {
             self.note_slow_recovery(clients_took.or(was_broken.then(|| self.run.since_healing())));
@@ -136,6 +142,18 @@ impl RecoveryPhase<'_> {
         let wait = RecoveryWait { seconds: Some(self.seconds_since(began)), awaited: Sought::Clients(seen) };
         record_event(recorder, &wait.into_event(&faults));
         Ok(are_served)
+    }
+
+    /// Returns the parts as the load left them, if one had used up the time of a slow system by then.
+    ///
+    /// The load pauses before this phase, while its last operations end. That can cure a service which only the load
+    /// kept down, and its real users would make no such pause.
+    fn overdue_parts(&self, unhealed: &Unhealed) -> Option<Vec<PartSeen>> {
+        let HealedRun { plan, runner, .. } = self.run;
+        let late = runner.parts.late().take()?;
+        let is_time_over = !plan.slow_limit.is_zero() && self.run.slow_time_left().is_zero();
+        let lasted = self.run.since(late.at) <= plan.op_timeout + HEALING_TIME;
+        (is_time_over && lasted && unhealed.lost.is_empty()).then_some(late.parts)
     }
 
     fn note_slow_recovery(&self, took: Option<Duration>) {

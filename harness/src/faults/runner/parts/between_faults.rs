@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::worker_test::{Subjects, TEST_OVERHEAD};
-use super::{Delivery, Demand, PartSettings, Since, nanoseconds};
+use super::{Delivery, Demand, LateParts, PartSettings, Since, nanoseconds};
 use crate::faults::fault::Fault;
 use crate::faults::kinds::rolling::Roll;
 use crate::faults::runner::FaultRunner;
@@ -80,7 +80,15 @@ impl BetweenFaults {
             return settings.baseline.needs_more(requests, waited).then_some(Readiness::Awaited);
         };
         let readiness = settings.of_failing_part(last_end, now);
-        runner.has_open_claim(readiness != Readiness::Awaited, now).then_some(readiness)
+        let is_late = readiness != Readiness::Awaited;
+        if !runner.has_open_claim(is_late, now) {
+            return None;
+        }
+        if is_late {
+            let parts = runner.recorder.ledger(|ledger| ledger.parts(&[], now));
+            *runner.parts.late() = parts.map(|parts| LateParts { at: now, parts });
+        }
+        Some(readiness)
     }
 
     /// Takes the steps that would begin before the system is healed again.
