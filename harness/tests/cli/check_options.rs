@@ -232,7 +232,7 @@ fn damaged_or_unwritable_results_do_not_prevent_a_verdict() {
     fs::create_dir(dir.path().join("run/results.json")).unwrap();
     assert_output(check(&dir, "run"), 1, "not stored");
     dir.file("run/checks", "");
-    assert_eq!(check(&dir, "run --save --json").with_code(1).json()["verdict"], "invalid");
+    assert_eq!(check(&dir, "run --save --json").with_code(255).json()["verdict"], "invalid");
 }
 
 const COUNTERS: &str = r#"
