@@ -35,7 +35,7 @@ impl Phases<'_> {
             load.grow(Ramp::new(first_clients, concurrency, op_timeout, time_limit, began), &status);
         }
         let withholds = self.plan.schedule.steps.iter().any(|step| step.withholds_writes);
-        load.withhold_changes_for(Some(&status).filter(|_| withholds && self.plan.may_withhold_writes()));
+        load.withhold_changes_for((withholds && self.plan.may_withhold_writes()).then_some(&status));
         let (stop, stopped) = watch::channel(false);
         let (runner, schedule) = (Arc::clone(self.runner), self.plan.schedule.clone());
         let faults = fault_runtime.spawn(runner.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
