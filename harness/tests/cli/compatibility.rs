@@ -226,6 +226,10 @@ fn a_shrunk_case_is_confirmed_only_without_its_bug() {
         let copy = copy_of(&samples.join("shrunk"));
         let _ = finish(command(&copy, "suite case.toml --list")).with_code(0);
         let _ = finish(command(&copy, "confirm case.toml --jobs 1")).with_code(1);
+    }
+    // The later case fails so rarely that its confirmation takes 500 runs.
+    for samples in SECOND.all_samples() {
+        let copy = copy_of(&samples.join("shrunk"));
         let _ =
             finish(command(&copy, "confirm case.toml --jobs 1 --without-bugs --confidence 90")).with_code(0);
     }
