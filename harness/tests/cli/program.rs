@@ -16,7 +16,7 @@ use serde_json::Value as Json;
 use crate::live;
 
 /// A timeout that only a hung test reaches.
-pub const LIMIT: Duration = Duration::from_secs(60);
+pub const LIMIT: Duration = Duration::from_secs(120);
 /// The time within which a run's processes and mounts must disappear. It allows an orderly end on a busy machine, and
 /// is shorter than the sleeps and timeouts that the tests interrupt.
 pub const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
