@@ -45,6 +45,11 @@ impl Wording {
         }
     }
 
+    /// Returns whether an answer that is too long can end so. An HTTP server or gateway need not name that cause.
+    pub(crate) fn may_be_of_length(&self) -> bool {
+        self.status().is_some() || self.has_any(&["timeout", "timed out", "too large"])
+    }
+
     fn has_any(&self, phrases: &[&str]) -> bool {
         phrases.iter().any(|phrase| self.words.contains(phrase))
     }

@@ -53,7 +53,9 @@ pub(super) fn record(plan: &Plan, recorder: &Recorder, progress: &Progress, inte
             Err(error) => progress.warn(recorder, &format!("the run without faults failed: {error}")),
         }
     }
-    record_event(recorder, &list.compare(control.as_ref()));
+    if control.is_some() || list.may_be_too_long {
+        record_event(recorder, &list.compare(control.as_ref()));
+    }
 }
 
 fn without_faults(args: &RunArgs, list: &FailingList) -> RunArgs {

@@ -95,7 +95,7 @@ fn live_a_fault_on_the_connections_to_the_primary_hits_its_front() {
 fn live_clients_that_keep_their_sessions_do_not_pass_behind_a_closed_front() {
     let Some(etcd) = Etcd::cluster(SYSTEM, 1, None, &[]) else { return };
     let (front, closed, dir) = (Forwarder::to(etcd[0].address()), Port::reserve(), TestDir::new());
-    let flags = "-w election -t 1s -r 50 --min-operations 400 --op-timeout 20s";
+    let flags = "-w election -t 1s -r 50 --min-operations 400 --op-timeout 20s --recovery-limit 2s";
     let mut run = Running::start(dir.run(&format!("etcd --endpoint {} {flags}", front.address())));
     await_successes(&mut run, &dir, 60);
     front.lead_to(closed.address());

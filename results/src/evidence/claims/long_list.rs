@@ -11,6 +11,7 @@ use super::unseen::last_healing;
 use crate::evidence::answers::is_served;
 use crate::evidence::ledger::entries::Seen;
 use crate::evidence::thresholds::shares::{MIN_FAILURES, OFTEN};
+use crate::evidence::wording::Wording;
 use crate::record::experiments::ControlEvent;
 use crate::record::nemesis::NemesisLog;
 use crate::record::nemesis::events::phase;
@@ -25,6 +26,8 @@ pub struct FailingList {
     pub operations: u64,
     /// How long the load took for those.
     pub took: Duration,
+    /// Whether the list's length can explain the last error. That decides only where there is no fresh system.
+    pub may_be_too_long: bool,
 }
 
 impl FailingList {
@@ -44,7 +47,9 @@ impl FailingList {
         let successes = of_clients().filter(|event| event.event_type == EventType::Ok && event.time <= until);
         let operations = successes.count() as u64;
         let took = Duration::from_nanos(until.saturating_sub(log.start_of(phase::LOAD)?));
-        Some(FailingList { f: f.to_owned(), operations, took })
+        let last = reads().rfind(|read| read.event_type != EventType::Invoke)?;
+        let may_be_too_long = Wording::of(last.extra).may_be_of_length();
+        Some(FailingList { f: f.to_owned(), operations, took, may_be_too_long })
     }
 
     /// Counts the same reads in the history of the fresh system, if there is one.
