@@ -11,8 +11,8 @@ use super::errors::{self, NO_SPACE, PERMISSION_DENIED, is_denied};
 use crate::clients::error::ClientError;
 use crate::clients::web::{HttpRequest, WebConnection};
 
-/// The timeout for `/metrics` and `/version`, which are optional.
-const PAGE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout for `/metrics` and `/version`. A run is refused without the quota, so a busy server gets some time.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(4);
 const OUT_OF_SPACE: &str = "NOSPACE";
 
 /// A cluster, as one member knows it.
