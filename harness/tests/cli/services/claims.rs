@@ -100,11 +100,11 @@ fn live_a_client_keeps_its_connection_after_an_error_status() {
 
 #[test]
 #[ignore = "slow: run by ci/nightly"]
-fn a_service_that_is_back_after_the_usual_limit_passes_unless_that_limit_is_stated() {
+fn a_service_that_is_back_after_the_usual_limit_passes_unless_a_limit_is_stated() {
     let Some((_dir, ended)) = api("breaker", "") else { return };
     assert_says(&ended.with_code(0), "No violation found, but the system needed");
-    let Some((_dir, ended)) = api("breaker", "--recovery-limit 20s") else { return };
-    assert_says(&ended.with_code(3), "--recovery-limit 20s");
+    let Some((_dir, ended)) = api("breaker", "--recovery-limit 5s") else { return };
+    assert_says(&ended.with_code(3), "--recovery-limit 5s");
 }
 
 /// Runs a single API node. Without `--min-operations`, requests that hang do not lengthen the load.
